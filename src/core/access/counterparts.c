@@ -21,6 +21,7 @@ static const struct mighty_command {
     {"acl|overrides", "acl|list", true, 0},
     {"config|override", "config|set", true, 0},
     {"config|overrides", "config|get", true, 0},
+    {"config|pending", "config|get", true, 0},
     {"cluster|follow", "replicaof cluster|replicate", true, 0},
     {"cluster|override", "cluster|failover cluster|reset", true, 0},
     {"cluster|site", "cluster|failover cluster|reset", true, 0},

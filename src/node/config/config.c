@@ -3,6 +3,7 @@
 #include "base/glob.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/config/config_overrides.h"
 #include "node/config/parts.h"
 
 #include <stdlib.h>
@@ -87,6 +88,9 @@ void config_free(struct config *config) {
     buffer_free(&config->user_lines);
     buffer_free(&config->noted_lines);
     buffer_free(&config->standard_input);
+    file_stamps_free(&config->stamps);
+    user_edits_free(&config->edits.users);
+    buffer_free(&config->edits.requirepass);
     memory_free(config);
 }
 
@@ -433,9 +437,21 @@ static size_t assignments_try(struct assignment *assignments, size_t count,
     return is_valid ? count : 0;
 }
 
-/* Implements config_try(), or config_set() if the trial has no check. */
+/* Lets completed assignments supersede the edits that the files have by now. */
+static void supersede_edits(struct config *config, const struct assignment *assignments,
+                            size_t count) {
+    config_edits_look(config);
+    for (size_t i = 0; i < count; i++) {
+        const struct assignment *assignment = &assignments[i];
+        config_edits_note_set(assignment->entry, assignment->changes ? assignment->other : NULL);
+    }
+}
+
+/* Implements config_try(), or config_set() if the trial has no check. An override of the cluster
+ * does not supersede pending edits. */
 static bool set_or_try(struct config *config, const struct span *pairs, size_t count,
-                       const struct config_trial *trial, struct buffer *error) {
+                       const struct config_trial *trial, bool supersedes_edits,
+                       struct buffer *error) {
     ASSERT(count != 0);
     struct assignment *assignments = memory_alloc_zeroed(count * sizeof(*assignments));
     struct buffer reason = BUFFER_EMPTY;
@@ -466,6 +482,9 @@ static bool set_or_try(struct config *config, const struct span *pairs, size_t c
     } else {
         set_failed(assignments[failed].name, buffer_span(&reason), error);
     }
+    if (done && supersedes_edits) {
+        supersede_edits(config, assignments, count);
+    }
 out:
     buffer_free(&reason);
     assignments_free(assignments, count);
@@ -474,13 +493,18 @@ out:
 
 bool config_set(struct config *config, const struct span *pairs, size_t count, bool local,
                 struct buffer *error) {
-    return set_or_try(config, pairs, count, &(struct config_trial){.is_local = local}, error);
+    return set_or_try(config, pairs, count, &(struct config_trial){.is_local = local}, true, error);
+}
+
+bool config_set_by_override(struct config *config, const struct span *pairs, size_t count,
+                            struct buffer *error) {
+    return set_or_try(config, pairs, count, &(struct config_trial){.is_local = true}, false, error);
 }
 
 bool config_try(struct config *config, const struct span *pairs, size_t count,
                 const struct config_trial *trial, struct buffer *error) {
     ASSERT(trial->check != NULL);
-    return set_or_try(config, pairs, count, trial, error);
+    return set_or_try(config, pairs, count, trial, false, error);
 }
 
 /* Reloading: a second configuration is loaded from the same sources, and what they say anew is set.
@@ -524,21 +548,6 @@ static void source_take(struct config_entry *entry, const struct config_entry *f
     buffer_clear(&entry->source_text);
     buffer_append_span(&entry->source_text, buffer_span(&fresh->source_text));
     entry->noted = fresh->noted;
-}
-
-void config_file_written(struct config *config) {
-    struct buffer ignored = BUFFER_EMPTY;
-    struct config *fresh = sources_load(config, &ignored, &ignored);
-    for (size_t i = 0; fresh != NULL && i < config->count; i++) {
-        /* Else the command line overrides the file, or somebody has edited one that it includes. */
-        if (config_entry_is(&config->entries[i], buffer_span(&fresh->entries[i].source_text))) {
-            source_take(&config->entries[i], &fresh->entries[i]);
-        }
-    }
-    if (fresh != NULL) {
-        config_sources_free(fresh);
-    }
-    buffer_free(&ignored);
 }
 
 /* What the sources say anew, and is not so already. */
@@ -609,6 +618,7 @@ bool config_reload(struct config *config, struct buffer *notes, struct buffer *e
             entry->is_set &= span_equal(buffer_span(&entry->source_text), buffer_span(said));
             source_take(entry, &fresh->entries[i]);
         }
+        config_edits_loaded(config, fresh);
     } else {
         buffer_format(error, "The option '%s' could not be set: ", news[failed].entry->row->name);
         buffer_append_span(error, buffer_span(&reason));

@@ -4,12 +4,34 @@
 #define TARN_CONFIG_CONFIG_ENTRIES_H
 
 #include "node/config/config.h"
+#include "node/config/config_user_edits.h"
 
 #ifdef PACKAGE_VERSION
 #define CONFIG_VERSION PACKAGE_VERSION
 #else
 #define CONFIG_VERSION "0"
 #endif
+
+/* What config_edits.c knows about one option. The numbers are digests. */
+struct option_edit {
+    uint64_t known;            /* of its lines, when it was last loaded, set or written */
+    uint64_t latest;           /* of its lines, when the files were last seen */
+    uint64_t latest_value;     /* of the value that a restart would have given it then */
+    bool is_superseded;        /* CONFIG SET has superseded an edit, and can still be undone */
+    uint64_t superseded_known; /* `known` before that CONFIG SET */
+    uint64_t superseded_value; /* of the value before that CONFIG SET */
+};
+
+/* What else the files contained when they were last seen. */
+struct config_edits {
+    struct user_edits users;
+    struct buffer requirepass;
+    uint64_t known_renames; /* digests of the rename-command lines, at startup and now */
+    uint64_t latest_renames;
+    bool has_aclfile;
+    bool has_default_line;
+    bool is_invalid;
+};
 
 struct config_entry {
     const struct option *row;
@@ -22,7 +44,9 @@ struct config_entry {
     struct buffer source_text;
     bool is_set;   /* at run time, when the file was written last: included files do not count */
     bool is_given; /* a file or the command line has set it */
-    bool is_overridden; /* by the cluster: config_overrides.h */
+    bool is_overridden;    /* by the cluster: config_overrides.h */
+    uint64_t lines_digest; /* of the lines that were loaded for it, without the command line */
+    struct option_edit edit;
     config_change change;
     void *change_context;
     config_observer observer;
@@ -45,6 +69,12 @@ struct config {
     struct buffer noted_lines;    /* what loading_note() has said: the log gets each line once */
     struct buffer standard_input; /* what "-" has read, kept for config_reload() */
     bool rejects_pipes;           /* loading fails at a file that cannot be read twice */
+    bool has_read_pipe;           /* one of the files was such a file */
+    bool skips_errors;            /* loading continues after an error, and sets has_errors */
+    bool has_errors;
+    bool has_default_line;     /* the main file, not an included one, has a `user default` line */
+    struct file_stamps stamps; /* of the config file and its includes */
+    struct config_edits edits;
 };
 
 #define CONFIG_TABLE_COUNT 8
@@ -85,11 +115,25 @@ struct span config_line_trimmed(struct span line);
 /* Whether LINE, which is trimmed, defines a user. Such a line may have any number of words. */
 bool config_line_is_user(struct span line);
 
-/* Appends the lines of a config file that give the option `user` its value. */
-void config_write_user_lines(const struct server_options *options, struct buffer *text);
+/* Appends the lines of a config file that give the option `user` its value, except those of the
+ * users in SKIPPED. The default user gets no line if it has the built-in definition. */
+void config_write_user_lines(const struct server_options *options, const struct users *skipped,
+                             struct buffer *text);
 
-/* The config file was written: config_reload() is to find nothing new in that. */
-void config_file_written(struct config *config);
+/* Whether the option's lines had a pending edit at the last config_edits_look(). */
+static inline bool config_entry_is_edited(const struct config_entry *entry) {
+    return entry->edit.latest != entry->edit.known;
+}
+/* Records that the server has applied the sources as FRESH has loaded them. At startup, FRESH is
+ * CONFIG. Edits that need a restart stay pending. */
+void config_edits_loaded(struct config *config, const struct config *fresh);
+/* Looks for new edits in the config file and its includes. */
+void config_edits_look(struct config *config);
+/* Records that the option was set at run time, after config_edits_look(). BEFORE is the place of
+ * its previous value, or NULL if the change cannot be undone or has changed nothing. */
+void config_edits_note_set(struct config_entry *entry, const void *before);
+/* Records that the server has written the config file, so that its own changes are no edits. */
+void config_edits_written(struct config *config);
 
 /* Runs the command line that config->arguments holds. */
 enum config_request config_load(struct config *config, struct buffer *notes, struct buffer *error);

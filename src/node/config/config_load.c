@@ -12,6 +12,11 @@ void loading_report_file(struct loading *loading, const char *name, const char *
     buffer_format(loading->error, "Can't read config file '%s': %s\n", name, reason);
 }
 
+bool loading_continues(struct loading *loading, bool has_succeeded) {
+    loading->config->has_errors |= !has_succeeded;
+    return has_succeeded || loading->config->skips_errors;
+}
+
 /* The path as seen from where the server was started; the caller frees it. */
 char *config_start_path(const struct config *config, struct span path) {
     struct buffer absolute = BUFFER_EMPTY;
@@ -105,8 +110,10 @@ static bool sources_load(struct loading *loading, size_t first, bool reads_stand
         return false;
     }
     loading->is_in_arguments = true;
-    if (!loading_arguments(loading, first) || !log_file_check(loading) ||
-        !remote_peers_check(loading) || !loading_settle_users(loading)) {
+    if (!loading_continues(loading, loading_arguments(loading, first)) ||
+        !loading_continues(loading, log_file_check(loading)) ||
+        !loading_continues(loading, remote_peers_check(loading)) ||
+        !loading_continues(loading, loading_settle_users(loading))) {
         return false;
     }
     loading->config->options->cluster.enabled |= loading->config->options->cluster.peers.count > 0;
@@ -172,5 +179,9 @@ enum config_request config_load_arguments(struct config *config, int argc, char 
         config->arguments[1] = config->arguments[0];
         config->arguments[0] = file;
     }
-    return config_load(config, notes, error);
+    const enum config_request request = config_load(config, notes, error);
+    if (request == CONFIG_REQUEST_RUN) {
+        config_edits_loaded(config, config);
+    }
+    return request;
 }

@@ -53,7 +53,10 @@ bool loading_user(struct loading *loading, const struct span *arguments, size_t 
                   struct buffer *reason);
 /* Makes the option `user` of these lines, once all sources are read. */
 bool loading_settle_users(struct loading *loading);
-/* Sets the option `user` to the description of USERS, or to nothing if that is NULL. */
+/* Whether USER, which may be NULL, has the same definition as OTHER. */
+bool config_users_are_equal(const struct user *user, const struct user *other);
+/* Sets the option `user` to the description of USERS. It is empty if USERS is NULL, or has only the
+ * built-in default user. */
 void config_users_set_option(struct server_options *options, const struct users *users);
 /* Appends why user_apply() refused RULES, for a file. */
 void config_describe_rule_error(const struct rule_error *error, const struct span *rules,
@@ -63,6 +66,8 @@ void config_describe_rule_error(const struct rule_error *error, const struct spa
 enum config_request loading_request(struct loading *loading, size_t first);
 bool loading_arguments(struct loading *loading, size_t first);
 
+/* Records the outcome of a step, and returns whether loading goes on after it. */
+bool loading_continues(struct loading *loading, bool has_succeeded);
 void loading_report_file(struct loading *loading, const char *name, const char *reason);
 
 /* The path as seen from where the server was started; the caller frees it. */

@@ -17,6 +17,10 @@ const struct option *config_row_at(const struct config *config, size_t index);
 struct span config_own_value(const struct config *config, const struct option *row);
 /* Records whether the option has an override. Does not change its value. */
 void config_mark_overridden(struct config *config, const struct option *row, bool is_overridden);
+/* As config_set(), for values that result from a new or removed override. Pending edits of these
+ * options stay pending. */
+bool config_set_by_override(struct config *config, const struct span *pairs, size_t count,
+                            struct buffer *error);
 /* Appends the complete value that results from setting the valid TEXT, which may name only a part
  * of it. The other parts come from BASE, or from the current value if BASE is NULL. */
 void config_complete_value(const struct config *config, const struct option *row,

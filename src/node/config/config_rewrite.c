@@ -5,6 +5,9 @@
  * What else is needed is found by loading the new text: an option that would have another value at
  * the next start gets lines at the end of the file. So an included file needs no lines for what it
  * says already, and what it says otherwise is overridden behind it, also by a default.
+ *
+ * An option with a pending edit (config_edits.h) keeps its lines, and gets no new ones. The option
+ * `user` already includes its pending edits: see config_users_adopt().
  */
 #include "node/config/config_entries.h"
 
@@ -31,6 +34,7 @@ struct option_lines {
 struct rewriting {
     const struct config *config;
     struct option_lines *lines; /* of each entry */
+    struct users kept_users;    /* edited users that the files define as they are to be saved */
     struct buffer output;
     size_t includes_left; /* before this line */
     bool signed_already;
@@ -57,14 +61,17 @@ static void value_lines_make(const struct config_entry *entry, struct buffer *te
     buffer_free(&value);
 }
 
+/* Prepares the lines of one option. KEPT_USERS need none, because their lines stay. */
 static void lines_make(const struct config *config, const struct config_entry *entry,
-                       struct option_lines *lines) {
+                       const struct users *kept_users, struct option_lines *lines) {
     const struct option *row = entry->row;
     lines->next = 0;
     buffer_clear(&lines->text);
     if ((row->flags & OPTION_FILE_ONLY) != 0) {
         buffer_append_string(&lines->text, lines->is_overriding ? "user \"\"\n" : "");
-        config_write_user_lines(&config->options->server, &lines->text);
+        const struct users none = {.count = 0};
+        config_write_user_lines(&config->options->server, lines->is_overriding ? &none : kept_users,
+                                &lines->text);
         return;
     }
     if (lines->is_overriding && (row->flags & OPTION_ADDITIVE) != 0 &&
@@ -119,6 +126,32 @@ static size_t includes_count(const struct config *config, struct span text) {
     return count;
 }
 
+/* Whether LINE is valid on its own. */
+static bool line_loads(const struct config *config, struct span line) {
+    struct config *fresh = config_sources_new(config);
+    struct buffer ignored = BUFFER_EMPTY;
+    const bool loads = config_load_text(fresh, config->file, line, &ignored, &ignored);
+    buffer_free(&ignored);
+    config_sources_free(fresh);
+    return loads;
+}
+
+/* Whether LINE is a `user` line that stays although the other users are written. That applies to an
+ * edited user, and to an invalid line, which only the operator can fix. */
+static bool is_edited_user(const struct rewriting *rewriting, const struct option_lines *lines,
+                           struct span line) {
+    struct span rest = config_line_trimmed(line);
+    if (!config_line_is_user(rest)) {
+        return false;
+    }
+    rule_take_word(&rest);
+    rest = config_line_trimmed(rest);
+    return (!lines->is_overriding &&
+            users_find(&rewriting->kept_users, rule_take_word(&rest)) != NULL) ||
+           (rewriting->config->edits.is_invalid && !line_loads(rewriting->config, line));
+}
+
+/* Copies or replaces one line of the old file. */
 static void old_line(struct rewriting *rewriting, struct span line) {
     rewriting->signed_already =
         rewriting->signed_already || span_equal(line, span_of_string(SIGNATURE));
@@ -127,7 +160,7 @@ static void old_line(struct rewriting *rewriting, struct span line) {
     rewriting->includes_left -= is_include;
     struct option_lines *lines =
         entry == NULL ? NULL : &rewriting->lines[entry - rewriting->config->entries];
-    if (lines == NULL || lines->is_kept) {
+    if (lines == NULL || lines->is_kept || is_edited_user(rewriting, lines, line)) {
         buffer_append_span(&rewriting->output, line);
         buffer_append_byte(&rewriting->output, '\n');
         return;
@@ -168,18 +201,18 @@ static void text_make(struct rewriting *rewriting, struct span old) {
     buffer_clear(&rewriting->output);
     rewriting->signed_already = false;
     for (size_t i = 0; i < config->count; i++) {
-        lines_make(config, &config->entries[i], &rewriting->lines[i]);
+        lines_make(config, &config->entries[i], &rewriting->kept_users, &rewriting->lines[i]);
     }
     old_lines(rewriting, old);
     new_lines(rewriting);
 }
 
-/* What a start would take from the text. If a file that it includes is at fault, no start will do:
- * then the defaults are what lines are compared with. */
+/* Returns what a startup would take from the text, once its invalid lines are removed. */
 static struct config *text_load(const struct config *config, struct span text,
                                 struct options *options) {
     struct buffer ignored = BUFFER_EMPTY;
     struct config *loaded = config_new_as(config, options);
+    loaded->skips_errors = true;
     if (!config_load_text(loaded, config->file, text, &ignored, &ignored)) {
         config_free(loaded);
         loaded = config_new_as(config, options);
@@ -190,13 +223,17 @@ static struct config *text_load(const struct config *config, struct span text,
 }
 
 /* Whether the option's current value must not be written. Saving cluster-ignore-overrides would
- * silently make a repair mode permanent. */
+ * silently make a repair mode permanent. A file cannot have both `user` lines and an ACL file. */
 static bool is_left_out(const struct config *config, const struct config_entry *entry) {
-    return entry->is_overridden || entry->place == &config->options->cluster.ignore_overrides;
+    if (entry->place == &config->options->server.user) {
+        return config->options->server.aclfile[0] != '\0' || config->edits.has_aclfile;
+    }
+    return entry->is_overridden || config_entry_is_edited(entry) ||
+           entry->place == &config->options->cluster.ignore_overrides;
 }
 
 /* Marks the options that were changed while the server ran. acl-pubsub-default changes what the old
- * lines `user` mean, so it marks the users, too. */
+ * `user` lines mean, and requirepass can conflict with them, so both mark the users too. */
 static void changes_mark(const struct config *config) {
     for (size_t i = 0; i < config->count; i++) {
         struct config_entry *entry = &config->entries[i];
@@ -204,8 +241,10 @@ static void changes_mark(const struct config *config) {
             entry->is_set || (!is_left_out(config, entry) &&
                               !config_entry_is(entry, buffer_span(&entry->source_text)));
     }
-    config_find(config, span_of_string("user"))->is_set |=
-        config_find(config, span_of_string("acl-pubsub-default"))->is_set;
+    struct config_entry *users = config_find(config, span_of_string("user"));
+    users->is_set = !config_entry_is(users, buffer_span(&config->edits.users.latest)) ||
+                    config_find(config, span_of_string("acl-pubsub-default"))->is_set ||
+                    config_find(config, span_of_string("requirepass"))->is_set;
 }
 
 /* What a new text is made of at first. An option that nobody has set at run time and whose lines
@@ -271,6 +310,7 @@ static void rewrite_text(const struct config *config, struct span old, struct bu
         .output = BUFFER_EMPTY,
     };
     lines_begin(&rewriting);
+    user_edits_copy_unchanged(config, &rewriting.kept_users);
     text_make(&rewriting, old);
     /* Lines that one look adds can change what other lines mean, so one look is not enough. */
     for (int looks = 0; looks < LOOKS_MAX && differences_mark(&rewriting); looks++) {
@@ -280,6 +320,7 @@ static void rewrite_text(const struct config *config, struct span old, struct bu
         buffer_free(&rewriting.lines[i].text);
     }
     memory_free(rewriting.lines);
+    users_free(&rewriting.kept_users);
     *text = rewriting.output;
     returns_add(old, text);
 }
@@ -293,7 +334,7 @@ static bool has_secrets(const struct config *config) {
             return true;
         }
     }
-    return false;
+    return config->edits.requirepass.length != 0;
 }
 
 bool config_rewrite(struct config *config, struct buffer *error) {
@@ -308,6 +349,8 @@ bool config_rewrite(struct config *config, struct buffer *error) {
     bool exists = reason == 0 && stat(config->file, &properties) == 0;
     if (reason == 0 || reason == ENOENT) {
         struct buffer text = BUFFER_EMPTY;
+        file_stamps_free(&config->stamps); /* Losing an edit is worse than reading needlessly. */
+        config_edits_look(config);
         rewrite_text(config, buffer_span(&old), &text);
         const mode_t mode = exists ? properties.st_mode & 07777 : NEW_FILE_MODE;
         reason = file_replace(config->file, buffer_span(&text),
@@ -318,7 +361,7 @@ bool config_rewrite(struct config *config, struct buffer *error) {
     if (reason != 0) {
         buffer_format(error, "ERR Rewriting config file: %s", strerror(reason));
     } else {
-        config_file_written(config);
+        config_edits_written(config);
     }
     return reason == 0;
 }

@@ -9,6 +9,15 @@
 #include <glob.h>
 #include <sys/stat.h>
 
+/* Stamps the directory of a pattern, whose timestamp changes when a file is added to it. */
+static void stamp_directory(struct config *config, const char *pattern) {
+    char *directory = memory_copy_string(pattern);
+    directory[strcspn(directory, "*?[")] = '\0';
+    strrchr(directory, '/')[1] = '\0';
+    file_stamps_add(&config->stamps, directory);
+    memory_free(directory);
+}
+
 /* Loads one file, or all that a pattern finds, in the order of their names. False: `reason` says
  * why when the line is at fault; what is wrong in a file has been reported, and `reason` is
  * empty. */
@@ -26,12 +35,16 @@ bool loading_include(struct loading *loading, struct span pattern, struct buffer
     glob_t found = {0};
     loading->depth++;
     bool done = true;
-    int status = strpbrk(path, "*?[") == NULL ? GLOB_ABORTED : glob(path, 0, NULL, &found);
+    int status = GLOB_ABORTED;
+    if (strpbrk(path, "*?[") != NULL) {
+        stamp_directory(loading->config, path);
+        status = glob(path, 0, NULL, &found);
+    }
     if (status == GLOB_ABORTED) {
         done = loading_file(loading, path);
     }
     for (size_t i = 0; status == 0 && done && i < found.gl_pathc; i++) {
-        done = loading_file(loading, found.gl_pathv[i]);
+        done = loading_continues(loading, loading_file(loading, found.gl_pathv[i]));
     }
     loading->depth--;
     globfree(&found);
@@ -65,7 +78,7 @@ static bool line_load(struct loading *loading, const struct line *line) {
     }
     if (!done && reason.length == 0) {
         buffer_format(loading->error, "Included by '%s', at line %zu\n", line->file, line->number);
-    } else if (!done) {
+    } else if (!done && !loading->config->skips_errors) {
         buffer_format(loading->error, "Reading the configuration file '%s', at line %zu\n",
                       line->file, line->number);
         mistake_report(
@@ -134,7 +147,7 @@ bool loading_text(struct loading *loading, const char *name, struct span text) {
         line.number++;
         line.text = config_line_trimmed(line.text);
         bool empty = line.text.length == 0 || line.text.bytes[0] == '#';
-        if (!empty && !line_load(loading, &line)) {
+        if (!empty && !loading_continues(loading, line_load(loading, &line))) {
             return false;
         }
     }
@@ -147,7 +160,8 @@ bool config_is_pipe(const char *path) {
 }
 
 bool loading_file(struct loading *loading, const char *path) {
-    if (loading->config->rejects_pipes && config_is_pipe(path)) {
+    const bool is_pipe = config_is_pipe(path);
+    if (loading->config->rejects_pipes && is_pipe) {
         loading_report_file(loading, path, "it is not a regular file");
         return false;
     }
@@ -156,6 +170,8 @@ bool loading_file(struct loading *loading, const char *path) {
         return false;
     }
     loading->files++;
+    loading->config->has_read_pipe |= is_pipe;
+    file_stamps_add(&loading->config->stamps, path);
     struct buffer content = BUFFER_EMPTY;
     bool done = false;
     switch (file_read_whole(path, CONFIG_FILE_BYTES_MAX, &content)) {

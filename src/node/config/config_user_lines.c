@@ -148,13 +148,25 @@ bool loading_settle_users(struct loading *loading) {
     return is_done;
 }
 
-void config_write_user_lines(const struct server_options *options, struct buffer *text) {
+void config_write_user_lines(const struct server_options *options, const struct users *skipped,
+                             struct buffer *text) {
+    struct users built_in;
+    struct buffer built_in_line = BUFFER_EMPTY;
+    users_init(&built_in);
+    user_describe(built_in.default_user, &built_in_line);
     struct config_lines lines = config_lines_of(span_of_string(options->user));
     struct span line;
     while (config_lines_next(&lines, &line)) {
+        struct span rules = rule_behind(line, strlen("user "));
+        if (span_equal(line, buffer_span(&built_in_line)) ||
+            users_find(skipped, rule_take_word(&rules)) != NULL) {
+            continue;
+        }
         while (line.length != 0) {
             append_word(text, rule_take_word(&line));
             buffer_append_byte(text, line.length != 0 ? ' ' : '\n');
         }
     }
+    buffer_free(&built_in_line);
+    users_free(&built_in);
 }

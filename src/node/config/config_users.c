@@ -152,14 +152,15 @@ static void log_absent_names(const struct users *users, const struct command_tab
     buffer_free(&text);
 }
 
-bool config_users_load(const struct config *config, struct users *users, struct buffer *error) {
+/* Implements config_users_load(), and leaves the users' definitions in TEXT. */
+static bool load(const struct config *config, struct users *users, struct buffer *text,
+                 struct buffer *error) {
     const struct server_options *options = &config->options->server;
-    struct buffer text = BUFFER_EMPTY;
     enum file_status status = FILE_DONE;
     if (options->aclfile[0] == '\0') {
-        buffer_append_string(&text, options->user);
+        buffer_append_string(text, options->user);
     } else {
-        status = file_read_whole(options->aclfile, USERS_FILE_BYTES_MAX, &text);
+        status = file_read_whole(options->aclfile, USERS_FILE_BYTES_MAX, text);
     }
     if (status != FILE_DONE) {
         buffer_format(error, "Error loading ACLs, opening file '%s': %s", options->aclfile,
@@ -167,8 +168,7 @@ bool config_users_load(const struct config *config, struct users *users, struct 
     }
     struct rule_setting setting = config_rule_setting(config);
     bool is_done = status == FILE_DONE &&
-                   config_users_parse(users, &setting, options->aclfile, buffer_span(&text), error);
-    buffer_free(&text);
+                   config_users_parse(users, &setting, options->aclfile, buffer_span(text), error);
     if (is_done) {
         log_absent_names(users, config->commands);
     }
@@ -179,6 +179,23 @@ bool config_users_load(const struct config *config, struct users *users, struct 
         log_warning("The ACL file and requirepass set different passwords for the default user. "
                     "The ACL file takes precedence, as in Redis.");
     }
+    return is_done;
+}
+
+bool config_users_load(const struct config *config, struct users *users, struct buffer *error) {
+    struct buffer text = BUFFER_EMPTY;
+    const bool is_done = load(config, users, &text, error);
+    buffer_free(&text);
+    return is_done;
+}
+
+bool config_users_activate(struct config *config, struct users *users, struct buffer *error) {
+    struct buffer text = BUFFER_EMPTY;
+    const bool is_done = load(config, users, &text, error);
+    if (is_done) {
+        user_edits_reset(&config->edits.users, buffer_span(&text));
+    }
+    buffer_free(&text);
     return is_done;
 }
 
@@ -235,22 +252,43 @@ bool config_users_scan(const struct config *config, struct users *users) {
 
 /* ---- writing ---- */
 
-int config_users_save(const struct config *config, const struct users *users) {
-    const char *path = config->options->server.aclfile;
+bool config_users_are_equal(const struct user *user, const struct user *other) {
+    if (user == NULL) {
+        return false;
+    }
     struct buffer text = BUFFER_EMPTY;
-    users_describe(users, &text);
-    struct stat status;
-    mode_t mode = stat(path, &status) == 0 ? status.st_mode & ~(mode_t)S_IFMT : NEW_FILE_MODE;
-    int error = text.length > USERS_FILE_BYTES_MAX
-                    ? EFBIG
-                    : file_replace(path, buffer_span(&text), secret_mode(mode));
+    struct buffer other_text = BUFFER_EMPTY;
+    user_describe(user, &text);
+    user_describe(other, &other_text);
+    const bool are_equal = span_equal(buffer_span(&text), buffer_span(&other_text));
     buffer_free(&text);
-    return error;
+    buffer_free(&other_text);
+    return are_equal;
+}
+
+/* Whether USER is what loading makes of the DEFINITION of the default user and PASSWORD. */
+static bool is_implied(const struct user *user, const struct user *definition,
+                       struct span password) {
+    struct user *implied = user_copy(definition);
+    user_set_password(implied, password);
+    const bool is_equal = definition->has_no_password && config_users_are_equal(user, implied);
+    user_free(implied);
+    return is_equal;
+}
+
+/* Whether USER is the built-in default user with PASSWORD, which may be empty. */
+static bool is_built_in(const struct user *user, struct span password) {
+    struct users built_in;
+    users_init(&built_in);
+    const bool is_equal = is_implied(user, built_in.default_user, password);
+    users_free(&built_in);
+    return is_equal;
 }
 
 void config_users_set_option(struct server_options *options, const struct users *users) {
     struct buffer text = BUFFER_EMPTY;
-    if (users != NULL) {
+    if (users != NULL &&
+        (users->count > 1 || !is_built_in(users->default_user, span_of_string("")))) {
         users_describe(users, &text);
     }
     buffer_append_byte(&text, '\0');
@@ -258,29 +296,98 @@ void config_users_set_option(struct server_options *options, const struct users 
     options->user = text.bytes;
 }
 
-/* Whether USERS are what requirepass alone makes. */
-static bool are_implied(const struct server_options *options, const struct users *users) {
-    struct users implied;
-    users_init(&implied);
-    user_set_password(implied.default_user, span_of_string(options->requirepass));
-    struct buffer wanted = BUFFER_EMPTY;
-    struct buffer given = BUFFER_EMPTY;
-    users_describe(users, &wanted);
-    users_describe(&implied, &given);
-    bool are_equal = span_equal(buffer_span(&wanted), buffer_span(&given));
-    buffer_free(&wanted);
-    buffer_free(&given);
-    users_free(&implied);
-    return are_equal;
+/* Returns the requirepass that the files will have after a rewrite. */
+static struct span next_requirepass(const struct config *config) {
+    return config_entry_is_edited(config_find(config, span_of_string("requirepass")))
+               ? buffer_span(&config->edits.requirepass)
+               : span_of_string(config->options->server.requirepass);
 }
 
-void config_users_adopt(struct config *config, const struct users *users) {
+/* Gives the default user USER a pending requirepass if its only password is the running one, since
+ * the saved hash would otherwise hide the edit. SAVED is its definition in the files. Returns
+ * whether USER has changed. */
+static bool follow_requirepass(const struct config *config, struct user *user,
+                               const struct user *saved) {
+    const struct span running = span_of_string(config->options->server.requirepass);
+    const struct span next = next_requirepass(config);
+    const bool follows = !span_equal(running, next) && user_passwords_count(user) == 1 &&
+                         user_password_fits(user, running) &&
+                         (next.length != 0 || saved->has_no_password);
+    if (follows) {
+        user_set_password(user, next);
+    }
+    return follows;
+}
+
+bool config_users_save(struct config *config, struct users *users, struct buffer *error) {
+    struct user_edits *edits = &config->edits.users;
+    const char *path = config->options->server.aclfile;
+    file_stamps_free(&edits->stamps);
+    user_edits_look(config);
+    if (edits->error.length != 0) {
+        buffer_append_string(error, "the file was edited and is invalid. Fix or delete it. ");
+        buffer_append_span(error, buffer_span(&edits->error));
+        return false;
+    }
+    struct users saved;
+    user_edits_read_latest(config, &saved);
+    follow_requirepass(config, users->default_user, saved.default_user);
+    users_free(&saved);
+    user_edits_apply(config, users);
+    struct buffer text = BUFFER_EMPTY;
+    users_describe(users, &text);
+    struct stat status;
+    mode_t mode = stat(path, &status) == 0 ? status.st_mode & ~(mode_t)S_IFMT : NEW_FILE_MODE;
+    const int reason = text.length > USERS_FILE_BYTES_MAX
+                           ? EFBIG
+                           : file_replace(path, buffer_span(&text), secret_mode(mode));
+    if (reason == 0) {
+        user_edits_written(edits, buffer_span(&text));
+    } else {
+        buffer_append_string(error, strerror(reason));
+    }
+    buffer_free(&text);
+    return reason == 0;
+}
+
+/* Takes the password off the default user USER where requirepass can supply it, because a hash in
+ * the file would hide later edits of requirepass. SAVED is its definition in the files.
+ *
+ * Redis lets everybody in if a line says nopass, whatever requirepass is. So a user with rules of
+ * its own loses its password only if the operator has written it that way. */
+static void leave_password_to_requirepass(const struct config *config, struct user *user,
+                                          const struct user *saved) {
+    const struct config_entry *entry = config_find(config, span_of_string("requirepass"));
+    const struct span password = next_requirepass(config);
+    const bool is_set = entry->is_set || !config_entry_is(entry, buffer_span(&entry->source_text));
+    const bool is_in_include = !saved->has_no_password && !config->edits.has_default_line;
+    if ((is_built_in(user, password) && !is_in_include) ||
+        (is_implied(user, saved, password) && !is_set)) {
+        user_set_password(user, span_of_string(""));
+    }
+}
+
+bool config_users_adopt(struct config *config, struct users *users) {
     struct server_options *options = &config->options->server;
     if (options->aclfile[0] != '\0') {
-        return;
+        return false;
     }
     if (users->default_user->has_no_password) {
         options->requirepass[0] = '\0';
     }
-    config_users_set_option(options, are_implied(options, users) ? NULL : users);
+    file_stamps_free(&config->stamps);
+    config_edits_look(config);
+    struct users saved;
+    user_edits_read_latest(config, &saved);
+    bool has_edits = follow_requirepass(config, users->default_user, saved.default_user);
+    leave_password_to_requirepass(config, users->default_user, saved.default_user);
+    users_free(&saved);
+    has_edits |= user_edits_apply(config, users);
+    config_users_set_option(options, users);
+    if (has_edits) {
+        /* No file gives this value, so a reload reads the users even after a failed rewrite. */
+        struct config_entry *entry = config_find(config, span_of_string("user"));
+        buffer_append_byte(&entry->source_text, '#');
+    }
+    return has_edits;
 }

@@ -31,15 +31,20 @@ bool config_users_parse(struct users *users, const struct rule_setting *setting,
  * directory. False: as above. */
 bool config_users_load(const struct config *config, struct users *users, struct buffer *error);
 
+/* The same for users that will replace all active ones, so that no edit is pending afterwards. */
+bool config_users_activate(struct config *config, struct users *users, struct buffer *error);
+
 /* Reads the configuration's files again, and adds to USERS every user that a restart, SIGHUP or ACL
  * LOAD would create now. Returns false if a file is unreadable, invalid or a pipe. Any thread. */
 bool config_users_scan(const struct config *config, struct users *users);
 
-/* ACL SAVE: replaces the file of `aclfile` in one step. 0 or an errno. */
-int config_users_save(const struct config *config, const struct users *users);
+/* ACL SAVE: applies the pending edits to USERS, and replaces the file of `aclfile` with them in one
+ * step. Returns false with the cause in ERROR, also if an edit has made the file invalid. */
+bool config_users_save(struct config *config, struct users *users, struct buffer *error);
 
-/* Before CONFIG REWRITE: sets the options so that they make USERS at the next start. Changes
- * nothing if there is an ACL file. */
-void config_users_adopt(struct config *config, const struct users *users);
+/* Before CONFIG REWRITE: applies the pending edits to USERS, and sets the options so that they
+ * create these users at the next startup. Returns whether there were edits, which the server has
+ * yet to load. Changes nothing if there is an ACL file. */
+bool config_users_adopt(struct config *config, struct users *users);
 
 #endif

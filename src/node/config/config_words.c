@@ -1,6 +1,7 @@
 /* What the words of a line set: options, and the few lines that are none. */
 #include "node/config/config_loading.h"
 
+#include "base/hash/crc64.h"
 #include "base/numbers.h"
 #include "core/access/absent_names.h"
 #include "core/commands/command.h"
@@ -188,6 +189,15 @@ static bool rename_load(struct loading *loading, struct span name, struct span n
     return true;
 }
 
+/* Adds a line's arguments to the digest that reveals later edits of the option. */
+static void digest_line(struct config_entry *entry, const struct span *arguments, size_t count) {
+    for (size_t i = 0; i < count; i++) {
+        entry->lines_digest = crc64_add(entry->lines_digest, arguments[i]);
+        entry->lines_digest = crc64_add(entry->lines_digest, span_of_string(" "));
+    }
+    entry->lines_digest = crc64_add(entry->lines_digest, span_of_string("\n"));
+}
+
 /* Obeys one line of words, but for `include`. False: `reason` says why not. */
 bool loading_words(struct loading *loading, const struct span *words, size_t count,
                    struct buffer *reason) {
@@ -211,8 +221,14 @@ bool loading_words(struct loading *loading, const struct span *words, size_t cou
         buffer_append_string(reason, "Bad directive or wrong number of arguments");
         return false;
     }
+    if (!loading->is_in_arguments) {
+        digest_line(entry, words + 1, count - 1);
+    }
     if (span_is(words[0], "user")) {
         entry->seen = true;
+        loading->config->has_default_line |=
+            loading->depth == 0 && count > 1 &&
+            span_equal(words[1], span_of_string(USER_DEFAULT_NAME));
         return loading_user(loading, words + 1, count - 1, reason);
     }
     return entry_load(loading, entry, words + 1, count - 1, reason);

@@ -765,7 +765,9 @@ static void reload_run(void *context) {
     log_notice("Received SIGHUP: reopening the server log and reloading the configuration.");
     ASSERT(node_is_stopped(&reload->server->node));
     reload->is_done = config_reload(reload->server->config, &reload->notes, &reload->error);
-    server_users_follow_reload(reload->server, &reload->error);
+    if (reload->is_done) {
+        server_users_follow_reload(reload->server, &reload->error);
+    }
     cluster_profile_changed(reload->server);
     if (!load_tls(reload->server)) {
         log_warning("The previous TLS certificates remain in use.");

@@ -3,6 +3,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/cluster/cluster_profile.h"
+#include "node/config/config_user_edits.h"
 #include "node/config/config_users.h"
 #include "node/server/overrides/user_overrides.h"
 #include "node/worker/access/login.h"
@@ -25,7 +26,7 @@ static void remember_options(struct server *server) {
 bool server_users_load(struct server *server, struct connection *running, struct buffer *error) {
     struct users fresh;
     users_init(&fresh);
-    bool is_done = config_users_load(server->config, &fresh, error);
+    bool is_done = config_users_activate(server->config, &fresh, error);
     if (is_done) {
         user_overrides_overlay(server, &fresh);
         mutex_lock(&server->users_mutex);
@@ -52,10 +53,14 @@ static struct user *own_default_user(const struct server *server) {
     return own;
 }
 
-void server_users_follow_set(struct server *server) {
+void server_users_follow_set(struct server *server, bool names_requirepass) {
     ASSERT(node_is_stopped(&server->node));
     const char *password = server->options->server.requirepass;
-    if (remember(&server->followed_requirepass, password)) {
+    const struct user *current = user_overrides_own(server, span_of_string(USER_DEFAULT_NAME));
+    const bool is_hidden = names_requirepass && password[0] != '\0' &&
+                           !user_password_fits(current, span_of_string(password));
+    if (remember(&server->followed_requirepass, password) || is_hidden) {
+        user_edits_note_requirepass(server->config);
         struct user *own = own_default_user(server);
         mutex_lock(&server->users_mutex);
         user_set_password(own, span_of_string(password));
@@ -93,17 +98,21 @@ void server_users_update_options(struct server *server) {
     ASSERT(node_is_stopped(&server->node));
     struct users own;
     user_overrides_copy_own(server, &own);
-    config_users_adopt(server->config, &own);
+    const bool has_edits = config_users_adopt(server->config, &own);
     users_free(&own);
     remember_options(server);
+    if (has_edits) {
+        /* The option now has users that are not active yet, so the next reload must load them. */
+        remember(&server->followed_user_lines, "#");
+    }
 }
 
-int server_users_save(const struct server *server) {
+bool server_users_save(const struct server *server, struct buffer *error) {
     struct users own;
     user_overrides_copy_own(server, &own);
-    const int error = config_users_save(server->config, &own);
+    const bool is_done = config_users_save(server->config, &own, error);
     users_free(&own);
-    return error;
+    return is_done;
 }
 
 void server_users_describe_error(const struct rule_error *error, const struct span *rules,

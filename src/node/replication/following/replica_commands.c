@@ -1,6 +1,7 @@
 /* REPLICAOF, SLAVEOF, ROLE. */
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/config/config_edits.h"
 #include "node/config/parts.h"
 #include "node/replication/failover.h"
 #include "node/replication/following/replica.h"
@@ -25,6 +26,9 @@ bool replica_set_option(struct server *server, const struct span words[2]) {
     struct buffer error = BUFFER_EMPTY;
     bool is_set = option_parse(row, option_place(row, &server->options->server), words, 2, &error);
     buffer_free(&error);
+    if (is_set) {
+        config_edits_supersede(server->config, "replicaof");
+    }
     return is_set;
 }
 

@@ -5,6 +5,7 @@
 #include "base/random.h"
 #include "core/access/categories.h"
 #include "node/cluster/cluster_profile.h"
+#include "node/config/config_user_edits.h"
 #include "node/config/config_users.h"
 #include "node/server/commands/server_commands.h"
 #include "node/server/overrides/override_commands.h"
@@ -75,6 +76,8 @@ static void setuser_command(struct session *session) {
         }
         return;
     }
+    user_edits_note_rules(session_server(session)->config, name, session->args + 3,
+                          session->args_count - 3);
     if (!is_new) {
         login_review_all(session_node(session), session->connection);
     }
@@ -95,6 +98,9 @@ static void deluser_command(struct session *session) {
             reply_error(session->reply, "ERR The 'default' user cannot be removed");
             return;
         }
+    }
+    for (uint32_t i = 2; i < session->args_count; i++) {
+        user_edits_note_deletion(session_server(session)->config, session->args[i]);
     }
     struct users removed = {.count = 0};
     mutex_lock(&session_server(session)->users_mutex);
@@ -140,19 +146,22 @@ static void load_command(struct session *session) {
     buffer_free(&error);
 }
 
+/* ACL SAVE. The reply has Redis' text, so only the server log names the cause of a failure. */
 static void save_command(struct session *session) {
     if (!require_file(session)) {
         return;
     }
     const struct server *server = session_server(session);
-    int error = server_users_save(server);
-    if (error == 0) {
+    struct buffer error = BUFFER_EMPTY;
+    if (server_users_save(server, &error)) {
         reply_ok(session->reply);
-        return;
+    } else {
+        log_warning("ACL SAVE cannot write '%s': %.*s", server->options->server.aclfile,
+                    (int)error.length, error.bytes);
+        reply_error(session->reply, "ERR There was an error trying to save the ACLs. Please check "
+                                    "the server logs for more information");
     }
-    log_warning("ACL SAVE cannot write '%s': %s", server->options->server.aclfile, strerror(error));
-    reply_error(session->reply, "ERR There was an error trying to save the ACLs. Please check the "
-                                "server logs for more information");
+    buffer_free(&error);
 }
 
 /* ---- showing users ---- */

@@ -4,6 +4,7 @@
 #include "core/store/compression/compression.h"
 #include "node/cluster/cluster_profile.h"
 #include "node/config/client_ports.h"
+#include "node/config/config_edits.h"
 #include "node/config/config_overrides.h"
 #include "node/forwarding/forward_tally.h"
 #include "node/forwarding/info_history.h"
@@ -13,6 +14,7 @@
 #include "node/server/info/info.h"
 #include "node/server/overrides/override_commands.h"
 #include "node/server/overrides/server_overrides.h"
+#include "node/server/overrides/user_overrides.h"
 #include "node/server/server_users.h"
 #include "node/worker/access/startup_logins.h"
 #include "node/worker/hot/hot_keys.h"
@@ -113,7 +115,11 @@ static void set_locally(struct session *session, const struct span *pairs, size_
     struct buffer error = BUFFER_EMPTY;
     ASSERT(node_is_stopped(session_node(session)));
     if (config_set(session_server(session)->config, pairs, count, is_local(session), &error)) {
-        server_users_follow_set(session_server(session));
+        bool names_requirepass = false;
+        for (size_t i = 0; i < count; i++) {
+            names_requirepass |= span_is(pairs[2 * i], "requirepass");
+        }
+        server_users_follow_set(session_server(session), names_requirepass);
         cluster_profile_changed(session_server(session));
         reply_ok(session->reply);
     } else {
@@ -173,6 +179,29 @@ static void rewrite_command(struct session *session) {
         reply_error(session->reply, error.bytes);
     }
     buffer_free(&error);
+}
+
+/* Adds a row to the reply of CONFIG PENDING. */
+static void edit_found(void *context, const struct pending_edit *edit) {
+    struct listing *listing = context;
+    struct reply *reply = listing->session->reply;
+    reply_array(reply, 3);
+    reply_bulk_string(reply, edit->kind);
+    reply_bulk_string(reply, edit->name);
+    reply_bulk_string(reply, edit->state);
+    listing->count++;
+}
+
+/* CONFIG PENDING. The reply has no values, because they may be secrets. */
+static void pending_command(struct session *session) {
+    const struct server *server = session_server(session);
+    const struct reply_mark mark = reply_mark_here(session->reply);
+    struct listing listing = {.session = session};
+    struct users own;
+    user_overrides_copy_own(server, &own);
+    config_edits_list(server->config, &own, edit_found, &listing);
+    users_free(&own);
+    reply_array_at(session->reply, mark, listing.count);
 }
 
 /* Resets the worker's statistics for CONFIG RESETSTAT. */
@@ -274,6 +303,17 @@ static const struct command config_subcommands[] = {
         .complexity = "O(N) where N is the size of all overrides",
         .summary = "Lists the options that the cluster overrides, and the values that they hide.",
         .syntax = "[ALL]",
+    },
+    {
+        .name = "pending",
+        .arity = 2,
+        .flags = CONFIG_FLAGS,
+        .session = pending_command,
+        .group = "server",
+        .since = "7.2.4",
+        .complexity = "O(N) where N is the size of the configuration files",
+        .summary = "Lists the edits of this node's files that await a reload or a restart.",
+        .syntax = "",
     },
     {
         .name = "resetstat",

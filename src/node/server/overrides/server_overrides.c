@@ -69,10 +69,10 @@ static void set_options(struct server *server, const struct option_batch *batch)
     struct buffer error = BUFFER_EMPTY;
     server->is_applying_overrides = true;
     if (batch->count != 0 &&
-        !config_set(server->config, batch->pairs, batch->count, true, &error)) {
+        !config_set_by_override(server->config, batch->pairs, batch->count, &error)) {
         for (size_t i = 0; i < batch->count; i++) {
             buffer_clear(&error);
-            if (!config_set(server->config, batch->pairs + 2 * i, 1, true, &error)) {
+            if (!config_set_by_override(server->config, batch->pairs + 2 * i, 1, &error)) {
                 log_warning("Cannot apply an option of the cluster on this node: %.*s",
                             (int)error.length, error.bytes);
             }

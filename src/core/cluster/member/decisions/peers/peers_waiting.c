@@ -207,7 +207,8 @@ static const char *objection_of(const struct member *member, size_t position) {
         return "has a different cluster-site. List the other site in cluster-remote-peers";
     }
     if (status.condition == PEER_JOIN_ONLY) {
-        return "has cluster-bootstrap no, while no peer belongs to a cluster";
+        return "has cluster-bootstrap no, while no peer belongs to a cluster. To create an empty "
+               "cluster, restart all peers with cluster-bootstrap yes";
     }
     if (status.condition == PEER_REMOVED) {
         return "was removed from a cluster. To create a new cluster, empty its data directory";

@@ -1,0 +1,37 @@
+/* Pending edits: changes to the config file, its includes or the ACL file that the server has not
+ * applied yet, because they await a reload or a restart.
+ *
+ *  1. CONFIG REWRITE and ACL SAVE keep a pending edit.
+ *  2. Setting an option at run time supersedes its earlier edits, but not its later ones. Each such
+ *     change therefore looks at the files first, and reads them only if their metadata has changed.
+ *  3. A change that is undone before the next rewrite supersedes nothing, because tools set options
+ *     temporarily.
+ *  4. Users are merged one by one: config_user_edits.h.
+ *
+ * A configuration that was read from a pipe cannot be read again, and has no pending edits.
+ *
+ * Thread: any, under a stop of all workers.
+ */
+#ifndef TARN_CONFIG_CONFIG_EDITS_H
+#define TARN_CONFIG_CONFIG_EDITS_H
+
+#include "core/access/users.h"
+#include "node/config/config.h"
+
+/* Records that a command other than CONFIG SET has set the option, which must exist. */
+void config_edits_supersede(struct config *config, const char *name);
+
+/* One row of CONFIG PENDING. */
+struct pending_edit {
+    const char *kind; /* "option", "user" or "file" */
+    const char *name;
+    const char *state; /* "restart", "reload" or "acl-load"; for a file, "invalid" */
+};
+
+typedef void (*config_edit_found)(void *context, const struct pending_edit *edit);
+/* Calls FOUND for each edit that will change the running server, and for each file that would
+ * prevent a restart. OWN are the node's users without the cluster's overrides. */
+void config_edits_list(struct config *config, const struct users *own, config_edit_found found,
+                       void *context);
+
+#endif
