@@ -61,6 +61,17 @@ class Peers(advice.Scenarios):
         self.assertNotIn("Lower", said)
         self.assertIn("old node ID", said)
 
+    @covers(Trouble.WAITING_FOR_PEERS, nodes=1)
+    def all_disks_are_lost_with_bootstrap_disabled(self) -> None:
+        *ports, last = self.list_peers(3)
+        for port in ports:
+            self.start("cluster-bootstrap no", port=port)
+        self.advice("cluster-bootstrap yes")
+        self.start("cluster-bootstrap no", port=last)
+        self.advice("still exists")
+        self.assertIn("cluster-bootstrap yes", self.tool("recover", "--node", self.asked, "--yes", status=69))
+        self.follow("cluster-bootstrap yes", lambda: [node.start("cluster-bootstrap yes") for node in self.machines])
+
     @covers(Trouble.NO_MAJORITY, nodes=1)
     def both_replicas_are_emptied(self) -> None:
         self.wipe(*self.form(3)[1:])

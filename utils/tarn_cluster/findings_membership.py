@@ -16,6 +16,8 @@ from .trouble import Finding, Trouble, either
 LONE_NODE_WARNING = ("Warning: this node knows no other nodes. If it replaces a member of an existing cluster, assigning slots "
                      "to it creates a second cluster. In that case, start it empty and use `recover` instead.")
 EMPTY_OLD_NODES = "restart the old nodes with empty data directories, and keep the old directories as a backup"
+CREATE_AGAIN = ("set `cluster-bootstrap yes` in the config file of every node in cluster-peers, and restart them. Once they have "
+                "formed an empty cluster, restore a backup, and set the option back to `no`")
 # The beginning of the server's text: see member_recovery_fence().
 SUPERSEDED = "A recovered cluster has replaced"
 
@@ -94,13 +96,22 @@ def _recover_elsewhere(cluster: Cluster) -> str:
     return suggest(other.address, cluster.access, "tarn-cluster", "recover") if other else "tarn-cluster recover --node MEMBER"
 
 
+def _end_waiting(cluster: Cluster, node: Node) -> str:
+    """Returns the advice for a node that waits for its peers. With cluster-bootstrap no, empty peers wait forever."""
+    create = f"if every node of the cluster has lost its data, {CREATE_AGAIN}"
+    if "no peer belongs to a cluster" in node.waiting_for:
+        return either("if a data directory of the cluster still exists, start its node with it", create)
+    only_joins = not node.keys and (node.options or {}).get("cluster-bootstrap") == "no"
+    return either("start all nodes in cluster-peers, with the same list and cluster-secret",
+                  "if their cluster has permanently lost most of its nodes: " + cluster.suggest("recover"),
+                  *([create] if only_joins else []))
+
+
 def outsider_finding(cluster: Cluster, node: Node) -> Finding:
     """Describes a node that has no cluster."""
     if node.peers_state == "waiting":
         return Finding(Trouble.WAITING_FOR_PEERS, f"{node.address} is waiting for its cluster-peers: {node.waiting_for}",
-                       discard_stray(cluster, node) if cluster.foreign_peer else
-                       either("start all nodes in cluster-peers, with the same list and cluster-secret",
-                              "if their cluster has permanently lost most of its nodes: " + cluster.suggest("recover")))
+                       discard_stray(cluster, node) if cluster.foreign_peer else _end_waiting(cluster, node))
     is_new = not node.keys and not node.peers_state
     state = (f"has claimed slots outside the cluster of its peer {cluster.foreign_peer}" if cluster.foreign_peer else
              "belongs to no cluster: it lost its data, was removed, or is new (`create` sets up a new cluster)" if is_new else

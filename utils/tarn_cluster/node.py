@@ -43,6 +43,14 @@ class UserOverride(NamedTuple):
     file_state: str             # of that definition, since the override was created
 
 
+class PendingEdit(NamedTuple):
+    """A row of CONFIG PENDING."""
+
+    kind: str                   # option, user or file
+    name: str
+    state: str                  # restart, reload, acl-load or invalid
+
+
 @dataclass
 class Node:  # pylint: disable=too-many-instance-attributes
     """A node: its row of CLUSTER NODES, and what it answered itself."""
@@ -68,6 +76,7 @@ class Node:  # pylint: disable=too-many-instance-attributes
     lost_users: Dict[str, Optional[str]] = field(default_factory=dict, repr=False)    # None: a lost deletion
     user_overrides: Dict[str, UserOverride] = field(default_factory=dict, repr=False)
     options: Optional[Dict[str, str]] = field(default=None, repr=False)
+    pending_edits: List[PendingEdit] = field(default_factory=list)  # also from read_settings()
     is_connected: bool = True       # to the node that reported this row, on the cluster bus
     successor_id: str = ""          # of the node that has replaced this one at its address
     hostname: str = ""              # cluster-announce-hostname

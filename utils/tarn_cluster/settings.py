@@ -11,7 +11,7 @@ from typing import Dict, Hashable, Iterable, List, NamedTuple, Optional, Sequenc
 
 from .cluster import READERS, Cluster
 from .link import Link, NodeError
-from .node import Node, UserOverride, count_text, parse_info, printable
+from .node import Node, PendingEdit, UserOverride, count_text, parse_info, printable
 
 USER, OPTION = "user", "option"
 # `check` reports these options. The nodes compare the same ones: src/node/cluster/cluster_profile.c.
@@ -118,6 +118,11 @@ def _read_user_overrides(link: Link) -> Dict[str, UserOverride]:
     return {}
 
 
+def _lists_pending_edits(server: object) -> bool:
+    """Whether INFO server shows a version with CONFIG PENDING. Asking another one would add to its error counters."""
+    return isinstance(server, bytes) and bool(re.search(rb"^tarn_version:(?!0\.[1-4]\.)", server, re.MULTILINE))
+
+
 def read_node_settings(node: Node, link: Link) -> None:
     """Fills in the node's users and options, as far as our user may read them."""
     earlier = _read_user_overrides(link) if node.number("cluster_overrides_version") else {}
@@ -128,6 +133,9 @@ def read_node_settings(node: Node, link: Link) -> None:
     lost = link.ask_each([("ACL", "OVERRIDES", "LOST")])[0] if node.info.get("cluster_shared_config") else None
     if isinstance(lost, list):
         node.lost_users = {os.fsdecode(row[0]): override_text(row[1]) for row in lost}
+    pending = link.ask_each([("CONFIG", "PENDING")])[0] if _lists_pending_edits(server) else None
+    if isinstance(pending, list):
+        node.pending_edits = [PendingEdit(*map(os.fsdecode, row[:3])) for row in pending]
     if isinstance(users, list):
         node.users = {name: rules for _, name, rules in (os.fsdecode(line).split(" ", 2) for line in users)}
     if isinstance(options, list):

@@ -23,6 +23,7 @@ from .settings import (OPTION, USER, Setting, differences, names_of, option_text
                        rule_text, setting_of, shown, values_of)
 from .settings_change import can_store, send, store, user_command
 from .settings_overrides import Command, Overrides
+from .settings_pending import pending_notes, requirepass_warnings
 from .single_server import read_servers
 
 DIFFERENT = 1                   # the exit code if nodes differ, or could not be compared
@@ -119,6 +120,8 @@ class SettingsRun:
             self.say(f"The {kind}s are the same on {count_text(len(self.nodes) - len(silent), 'node')}.")
         if not self.args.action:
             self._show_overrides(kind, [setting.name for setting in settings])
+        for note in (*pending_notes(self.cluster), *requirepass_warnings(self.cluster)):
+            self.say(note)
         for node in silent:
             self.say("Not compared: " + Names([node])(node.problem or f"{node.address} rejected {READ_COMMANDS[kind]}"))
         return DIFFERENT if silent or settings and not self.args.action else 0

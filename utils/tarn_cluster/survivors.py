@@ -116,7 +116,8 @@ def survey(start: Address, listed: Sequence[Address], access: Access) -> Survivo
     informed = [view for view in members.values() if not view.node.warns("no_map")]
     if not informed:
         raise NodeError(f"{start} belongs to no cluster, and no surviving node was found. Add the address of a node that "
-                        "still has its data. If there is none, set up a new cluster and restore a backup")
+                        "still has its data. If there is none, set up a new cluster and restore a backup. Nodes with "
+                        "`cluster-bootstrap no` form one only after you restart them all with `cluster-bootstrap yes`")
     newest = max(informed, key=lambda view: (view.sites.generation, view.leads, not view.node.is_standby, view.version))
     cluster = Cluster({name: _member(row, members.get(name), answers.get(row.address))
                        for name, row in newest.rows.items()}, access, asked=newest.node.address, sites=newest.sites)

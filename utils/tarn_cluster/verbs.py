@@ -35,6 +35,7 @@ from .risk_notes import risk_notes
 from .screen import as_json, show_moves, show_status, watch
 from .settings import read_settings
 from .settings_overrides import lowered_quorum_notes
+from .settings_pending import pending_notes, requirepass_warnings
 from .single_server import read_servers
 from .site_notes import rescue_notes, setup_notes
 from .sites import status_lines as site_lines
@@ -134,7 +135,8 @@ class Run:
                      *divergence_notes(cluster), *user_notes(cluster), *compression.compression_notes(cluster), *replica_notes,
                      *script_notes):
             said.append(note)
-        said += [*risk_notes(cluster), *setup_notes(cluster), *rescue_notes(cluster)]
+        said += [*risk_notes(cluster), *setup_notes(cluster), *rescue_notes(cluster), *pending_notes(cluster),
+                 *requirepass_warnings(cluster)]
         for note in said:
             self.say(note)
         found = findings(cluster)

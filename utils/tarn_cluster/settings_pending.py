@@ -1,0 +1,61 @@
+"""Edits of the nodes' files that have not taken effect: yet, or at all. Pure functions."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from typing import Dict, List
+
+from .cluster import Cluster
+from .node import Node, PendingEdit, named
+from .settings import OPTION, USER, accepts_logins_of, shown
+
+# The states of CONFIG PENDING, and how the notes name them.
+_STATES = {"restart": "pending restart", "reload": "pending restart or reload (SIGHUP)",
+           "acl-load": "pending restart or ACL LOAD"}
+
+
+def _edit_text(edit: PendingEdit) -> str:
+    """Returns the name of an edited option or user."""
+    return shown(edit.name) if edit.kind == OPTION else f"{USER} {shown(edit.name)}"
+
+
+def pending_notes(cluster: Cluster) -> List[str]:
+    """Names the edits that await a restart or reload, and the files that would prevent one."""
+    nodes = sorted(cluster.nodes.values(), key=lambda node: node.address)
+    notes = []
+    for state, title in _STATES.items():
+        groups: Dict[str, List[Node]] = {}
+        for node in nodes:
+            if names := [_edit_text(edit) for edit in node.pending_edits if edit.state == state]:
+                groups.setdefault(", ".join(names), []).append(node)
+        notes += [f"Note: {title} on {named(node.address for node in group)}: {names}" for names, group in groups.items()]
+    return notes + [f"Warning: {node.address} could not restart, because {shown(edit.name)} is missing, unreadable or "
+                    "invalid. Run `tarn-server --check-config` on that node's config file."
+                    for node in nodes for edit in node.pending_edits if edit.state == "invalid"]
+
+
+def _hides_requirepass(node: Node) -> bool:
+    """Whether the default user can log in, but not with requirepass. An override is meant to replace requirepass, so
+    only the node's own definition counts."""
+    password = (node.options or {}).get("requirepass")
+    override = node.user_overrides.get("default")
+    rules = override.own if override else (node.users or {}).get("default")
+    if not password or not rules or "on" not in rules.split(" "):
+        return False
+    digest = hashlib.sha256(os.fsencode(password)).hexdigest()
+    is_in_use = not override or accepts_logins_of(override.rules, rules)
+    return is_in_use and " #" in rules and not accepts_logins_of(rules, f"on #{digest}")
+
+
+def requirepass_warnings(cluster: Cluster) -> List[str]:
+    """Names the nodes where a changed requirepass has not replaced the old password. An operator who changed the
+    password with ACL SETUSER leaves the same state, so this is no failure."""
+    nodes = sorted(filter(_hides_requirepass, cluster.nodes.values()), key=lambda node: node.address)
+    if not nodes:
+        return []
+    words = (("users", "set", "default", "resetpass", "-") if any("default" in node.user_overrides for node in nodes) else
+             ("config", "set", "requirepass", "-"))
+    return [f"Warning: requirepass has no effect on {named(node.address for node in nodes)}: the user default has another "
+            "password, usually from a `user default` line in the config file or ACL file. If you changed requirepass, "
+            f"the old password is still valid.\n    to set the password that should apply: {cluster.suggest(*words)}"]
