@@ -124,7 +124,8 @@ static void draw_line(struct random *random, struct buffer *text) {
         buffer_format(&line, "%s ", has_alias ? row->alias : row->name);
         option_quote(buffer_span(&value), &line);
         buffer_append_byte(&line, '\n');
-        bool taken = is_taken(buffer_span(&line));
+        /* cluster-remote-peers is valid only together with cluster-peers. */
+        bool taken = is_taken(buffer_span(&line)) && strcmp(row->name, "cluster-remote-peers") != 0;
         if (taken) {
             buffer_append_span(text, buffer_span(&line));
         }
@@ -302,25 +303,30 @@ static void expect_same(uint64_t seed, const struct buffer *before, const struct
     }
 }
 
+/* Writes the main file and those that it may include. TEXT gets the main file. */
+static void draw_files(struct random *random, struct buffer *pool, struct buffer *text) {
+    static const char *const included[] = {"a.conf", "b.conf", "c.conf"};
+    for (size_t i = 0; i < UNIT_COUNT(included); i++) {
+        buffer_clear(text);
+        draw_text(random, pool, text);
+        file_write(included[i], text);
+    }
+    buffer_clear(text);
+    for (uint64_t parts = random_below(random, 4); parts > 0; parts--) {
+        draw_text(random, pool, text);
+        buffer_format(text, "include %s\n", included[random_below(random, UNIT_COUNT(included))]);
+    }
+    draw_text(random, pool, text);
+    file_write("main.conf", text);
+    *buffer_reserve(text, 1) = '\0';
+}
+
 static void rewrite_and_start_again(uint64_t seed) {
     struct random random;
     random_seed(&random, seed);
     struct buffer pool = BUFFER_EMPTY;
     struct buffer text = BUFFER_EMPTY;
-    static const char *const included[] = {"a.conf", "b.conf", "c.conf"};
-    for (size_t i = 0; i < UNIT_COUNT(included); i++) {
-        buffer_clear(&text);
-        draw_text(&random, &pool, &text);
-        file_write(included[i], &text);
-    }
-    buffer_clear(&text);
-    for (uint64_t parts = random_below(&random, 4); parts > 0; parts--) {
-        draw_text(&random, &pool, &text);
-        buffer_format(&text, "include %s\n", included[random_below(&random, UNIT_COUNT(included))]);
-    }
-    draw_text(&random, &pool, &text);
-    file_write("main.conf", &text);
-    *buffer_reserve(&text, 1) = '\0';
+    draw_files(&random, &pool, &text);
 
     struct options options;
     struct options next_options;
@@ -356,12 +362,58 @@ static void rewrite_and_start_again(uint64_t seed) {
     buffer_free(&error);
 }
 
-START_TEST(a_rewritten_file_gives_the_next_start_the_same_configuration) {
+/* Whether the named option has the same value in both configurations. */
+static bool agree(const struct config *config, const struct config *other, const char *option) {
+    const struct span name = span_of_string(option);
+    struct buffer value = BUFFER_EMPTY;
+    struct buffer other_value = BUFFER_EMPTY;
+    config_get(config, &name, 1, values_append, &value);
+    config_get(other, &name, 1, values_append, &other_value);
+    const bool are_equal = span_equal(buffer_span(&value), buffer_span(&other_value));
+    buffer_free(&value);
+    buffer_free(&other_value);
+    return are_equal;
+}
+
+/* Replaces all files after some changes at run time. A rewrite must keep every new value. */
+static void edit_and_rewrite(uint64_t seed) {
+    struct random random;
+    random_seed(&random, seed);
+    struct buffer pool = BUFFER_EMPTY;
+    struct buffer text = BUFFER_EMPTY;
+    struct options options[4];
+    draw_files(&random, &pool, &text);
+    struct config *original = start(&options[0]);
+    struct config *running = start(&options[1]);
+    draw_changes(&random, running, &options[1], &pool);
+    draw_files(&random, &pool, &text);
+    struct config *edited = start(&options[2]);
+    ck_assert(config_rewrite(running, &text));
+    ck_assert(config_rewrite(running, &text));
+    struct config *next = start(&options[3]);
+    for (size_t i = 0; i < UNIT_COUNT(tables); i++) {
+        for (size_t j = 0; j < tables[i]->count; j++) {
+            const char *name = tables[i]->rows[j].name;
+            if (name != NULL && !agree(original, edited, name) && !agree(next, edited, name)) {
+                ck_abort_msg("seed %llu: the edit of %s is lost", (unsigned long long)seed, name);
+            }
+        }
+    }
+    config_free(original);
+    config_free(running);
+    config_free(edited);
+    config_free(next);
+    buffer_free(&pool);
+    buffer_free(&text);
+}
+
+/* Checks a property for the seeds from 1 to COUNT, in a temporary directory. */
+static void check_seeds(void (*property)(uint64_t seed), uint64_t count) {
     char folder[UNIT_FOLDER_BYTES];
     unit_folder_make(folder);
     ck_assert_int_eq(chdir(folder), 0);
-    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        rewrite_and_start_again(seed);
+    for (uint64_t seed = 1; seed <= count; seed++) {
+        property(seed);
     }
     static const char *const files[] = {"main.conf", "a.conf", "b.conf", "c.conf"};
     for (size_t i = 0; i < UNIT_COUNT(files); i++) {
@@ -370,12 +422,22 @@ START_TEST(a_rewritten_file_gives_the_next_start_the_same_configuration) {
     ck_assert_int_eq(chdir("/"), 0);
     ck_assert_int_eq(rmdir(folder), 0);
 }
+
+START_TEST(a_rewritten_file_gives_the_next_start_the_same_configuration) {
+    check_seeds(rewrite_and_start_again, SEEDS);
+}
+END_TEST
+
+START_TEST(a_rewrite_keeps_every_edit) {
+    check_seeds(edit_and_rewrite, SEEDS_OF(150));
+}
 END_TEST
 
 int main(void) {
     logger_configure(&(struct logger_options){.level = LOG_WARNING, .file = ""});
     const TTest *tests[] = {
         a_rewritten_file_gives_the_next_start_the_same_configuration,
+        a_rewrite_keeps_every_edit,
     };
     return unit_run(unit_suite("config_rewrite", tests, UNIT_COUNT(tests)));
 }
