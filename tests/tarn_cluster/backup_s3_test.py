@@ -42,7 +42,7 @@ class S3(Tools):
             node.ask("ACL", "SETUSER", "app", "on", ">secret")
         data = self.data()
         with mock.patch.dict(os.environ, AWS_SECRET_ACCESS_KEY="wrong"):
-            self.assertRegex(self.tool("backup", SERIES, status=REFUSED), "cannot list s3://.*rclone: Signature.*: 403")
+            self.assertRegex(self.tool("backup", SERIES, status=REFUSED), "cannot list s3://.*SignatureDoesNotMatch")
         with mock.patch.dict(os.environ, AWS_CA_BUNDLE="absent.pem"):
             self.assertRegex(self.tool("backup", SERIES, status=REFUSED), "--ca-cert.*absent.pem")
         for url in "s3://mistyped/tarn", "direct://mistyped/tarn":

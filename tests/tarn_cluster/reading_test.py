@@ -98,9 +98,9 @@ class Reading(unittest.TestCase):
 
     def test_a_narrow_terminal_shows_whole_addresses_and_a_picture_that_fits(self):
         for width in (40, 60, 80):
-            console = Console(width=width, file=io.StringIO())
+            console = Console(width=width, file=(output := io.StringIO()))
             show_status(console, cluster(), [0] * 16384)
-            text = console.file.getvalue()
+            text = output.getvalue()
             self.assertIn("10.0.0.1:7000", text)
             self.assertNotIn("…", text)
             picture = text.split("each character represents 64 slots\n")[1].split("\n\n")[0]
