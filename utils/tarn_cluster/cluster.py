@@ -12,7 +12,7 @@ from typing import Any, Callable, Container, Dict, Iterable, List, Mapping, Opti
 from .database_set import DatabaseSet, is_sharded
 from .jobs import RUNNING, Job, find_dialect
 from .labels import assign_names
-from .link import Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal, is_socket_path
+from .link import NO_EVICT, Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal, is_socket_path
 from .node import (FENCES, STANDALONE, Node, Sites, database_keys, is_replacement, named_fields, owners_of, parse_info,
                    parse_peers, parse_zones, read_nodes, read_peers, read_sites)
 from .plan import ANCHOR, SLOTS, Holder
@@ -372,7 +372,8 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         if not counts_slots:
             return {}
         # A replica would repeat its primary's statistics. One slot shows whether it rejects requests while loading.
-        stats = link.ask_each([("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, SLOTS - 1 if node.slots else 0)])[0]
+        # The reply can exceed a low maxmemory-clients, and a disconnected node would count as failed.
+        stats = link.ask_each([NO_EVICT, ("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, SLOTS - 1 if node.slots else 0)])[1]
         if isinstance(stats, list):
             mine = set(node.slots)
             by_slot = {slot: {name.decode(): count for name, count in zip(facts[::2], facts[1::2])}

@@ -14,6 +14,7 @@ from .tls import Tls
 
 CONNECT_SECONDS_MAX = 3.0
 CAPA_DATABASES = ("CLIENT", "CAPA", "databases")    # gives access to unsharded databases at a cluster's main port
+NO_EVICT = ("CLIENT", "NO-EVICT", "ON")             # exempts a connection from maxmemory-clients
 ANSWER_SECONDS_MAX = 10.0
 LOCAL_HOST = "127.0.0.1"
 USUAL_PORT = 6379
@@ -127,6 +128,7 @@ class Access(NamedTuple):
     password: str = ""
     tls: Optional[Tls] = None
     variable: str = ""          # of the environment, if the password came from there
+    refuses_eviction: bool = False      # each connection begins with NO_EVICT, and ignores an error from it
 
 
 def open_socket(address: Address, access: Access) -> socket.socket:
@@ -228,9 +230,10 @@ class Link:
         maxclients, the commands have not run, and are sent again on a reserved connection."""
         is_new = getattr(self._connection, "_sock") is None
         try:
-            packed: Any = self._connection.pack_commands(commands)
+            setup = [NO_EVICT] if is_new and self.access.refuses_eviction else []
+            packed: Any = self._connection.pack_commands([*setup, *commands])
             self._connection.send_packed_command(packed)
-            return [self._answer() for _ in commands]
+            return [self._answer() for _ in (*setup, *commands)][len(setup):]
         except redis.AuthenticationError as error:
             if getattr(self._connection, "_parser").is_login_deferred:
                 raise WaitingError(f"{self.address} is waiting to join its cluster, and until then accepts only the "

@@ -288,7 +288,8 @@ static const struct option rows[] = {
         .default_text = "0",
         .help =
             "Maximum total memory for client buffers, in bytes or as a percentage of maxmemory. "
-            "Above it, the clients that use the most memory are disconnected; 0 means no limit.",
+            "Above it, the clients that use the most memory are disconnected; 0 means no limit. "
+            "A limit below 128kb acts as 128kb.",
     },
     {
         .name = "hz",

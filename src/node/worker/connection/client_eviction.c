@@ -17,13 +17,17 @@
  * could otherwise take more than is left before they reach the limit for all buffers. */
 #define CRITICAL_BYTES ((size_t)8 * 1024 * 1024)
 
+/* A negative option is a percentage of maxmemory. As in Redis, a limit is at least 128 KiB, so that
+ * an administrator can still connect and correct a value such as 20 that was meant as 20%. */
 uint64_t client_memory_limit(const struct node *node) {
-    int64_t limit = node->options->maxmemory_clients;
-    if (limit >= 0) {
-        return (uint64_t)limit;
+    const uint64_t bytes_min = (uint64_t)128 * 1024;
+    const int64_t option = node->options->maxmemory_clients;
+    const uint64_t maxmemory = (uint64_t)node->store_options->maxmemory;
+    if (option == 0 || (option < 0 && maxmemory == 0)) {
+        return 0;
     }
-    /* Percent of maxmemory; without that there is nothing to take a part of. */
-    return (uint64_t)node->store_options->maxmemory / 100 * (uint64_t)-limit;
+    const uint64_t bytes = option > 0 ? (uint64_t)option : maxmemory / 100 * (uint64_t)-option;
+    return bytes < bytes_min ? bytes_min : bytes;
 }
 
 bool client_gets_pushes(const struct connection *connection) {

@@ -3,12 +3,14 @@
 #include "base/headroom.h"
 #include "tests/unit/node/worker/workers.h"
 
-/* A client whose last request is not complete takes at least its input's room. */
-#define CLIENT_BYTES_MIN INPUT_BYTES
+/* The lowest limit that the server enforces. */
+#define CLIENT_BYTES_MIN ((size_t)128 * 1024)
 
+/* Returns a client with an incomplete request, whose memory alone exceeds that limit. */
 static struct peer peer_with_input(struct workers *workers, uint32_t home) {
     struct peer peer = peer_new(workers, home);
     peer_say(&peer, "*2\r\n$3\r\nGET\r\n");
+    peer.connection->remote.operation_bytes = CLIENT_BYTES_MIN;
     return peer;
 }
 
@@ -167,8 +169,23 @@ START_TEST(without_a_limit_nothing_is_measured) {
     /* A part of maxmemory, of which there is none. */
     workers->options.maxmemory_clients = -50;
     ck_assert_uint_eq(client_memory_limit(&workers->node), 0);
-    workers->store_options.maxmemory = 1000;
-    ck_assert_uint_eq(client_memory_limit(&workers->node), 500);
+    workers->store_options.maxmemory = 1000000;
+    ck_assert_uint_eq(client_memory_limit(&workers->node), 500000);
+    workers_free(workers);
+    close(peer.fd);
+}
+END_TEST
+
+START_TEST(a_tiny_limit_acts_as_128_kib_and_spares_a_small_client) {
+    struct workers *workers = workers_new(1);
+    struct peer peer = peer_new(workers, 0);
+    workers_settle(workers);
+    step(workers, 0, 20);
+    ck_assert(!is_closed(&peer));
+    ck_assert_uint_eq(client_memory_limit(&workers->node), 128 * 1024);
+    workers->options.maxmemory_clients = -10;
+    workers->store_options.maxmemory = 80;
+    ck_assert_uint_eq(client_memory_limit(&workers->node), 128 * 1024);
     workers_free(workers);
     close(peer.fd);
 }
@@ -176,6 +193,7 @@ END_TEST
 
 int main(void) {
     const TTest *tests[] = {
+        a_tiny_limit_acts_as_128_kib_and_spares_a_small_client,
         one_period_evicts_a_bounded_number_of_connections,
         only_the_largest_go_and_no_more_than_must,
         a_client_that_refuses_eviction_counts_but_stays,
