@@ -122,8 +122,8 @@ static void choose(struct world *world, struct undoing *undoing) {
     struct key_choice *choice = &undoing->choice;
     undoing->names = dice == 0 ? world_store_new(world) : NULL;
     *choice = (struct key_choice){.database = KEY_CHOICE_ANY_DATABASE,
-                                  .has_pattern = dice == 1,
-                                  .pattern = span_of_string("*l?"),
+                                  .patterns_count = dice == 1 ? 1 : 0,
+                                  .patterns = {span_of_string("*l?")},
                                   .names = undoing->names};
     if (world_below(world, 2) == 0) {
         slot_set_fill(&choice->slots);

@@ -248,6 +248,31 @@ class Undo(Tools):
         node.ask("CONFIG", "SET", "maxmemory", 1)
         self.assertIn("for lack of memory", self.tool("undo", "--to", then, "--yes", status=1))
 
+    def test_several_patterns_select_the_keys_that_match_any_of_them(self) -> None:
+        self.create(2)
+        self.flush()
+        self.write({b"key:10": b"newer"})
+        words = ("--before", "FLUSHALL", "--keep-newer", "--match", "key:1?", "--match", "key:?0", "--match=-x")
+        chosen = {key: value for key, value in DATA.items() if re.fullmatch(b"key:(1.|.0)", key)}
+        self.assertEqual(json.loads(self.tool("diff", *words, "--json"))["missing"], len(chosen) - 1)
+        listed = self.tool("history", "--match", "key:11", "--match", "key:22", "--event", "set")
+        self.assertEqual(set(re.findall(r"key:\d+", listed)), {"key:11", "key:22"})
+
+        with mock.patch("tarn_cluster.cluster.parse_info", lambda text: {**parse_info(text), "tarn_version": "0.4.0"}):
+            self.assertIn("accepts only one --match", self.tool("undo", *words, "--yes", status=69))
+            self.tool("diff", "--before", "FLUSHALL", "--match", "key:1", "--match", "key:1")
+        said = self.tool("undo", *words, "--yes")
+        self.assertIn("that match key:1? or key:?0 or -x", said)
+        self.assertEqual(self.data(), {**chosen, b"key:10": b"newer"})
+        self.follow(said, "To take this undo back")
+        self.assertEqual(self.data(), {b"key:10": b"newer"})
+
+        node = self.nodes[0]
+        refusals = node.ask_each([("UNDO", "DIFF", *("MATCH", "a") * count) for count in (64, 65)])
+        self.assertRegex(" ".join(map(str, refusals)), "point in time is missing.* at most 64 times")
+        self.write({b"": b"empty"})
+        self.assertEqual(json.loads(self.tool("diff", *words[:2], "--match", "a", "--match", "*", "--json"))["added"], 1)
+
     def test_transactions_that_the_moment_may_cut_are_named(self) -> None:
         self.tool("create", *[self.start(*IN_CLUSTER, "--enable-debug-command", "yes") for _ in range(3)],
                   "--replicas", 0, "--yes")
@@ -290,7 +315,8 @@ class Undo(Tools):
                 (["--before", "FLUSHALL"], 69, "no record of FLUSHALL"), (["--to", then, "--db", 99], 69, "rejected UNDO"),
                 (["--to", then, "--keys", os.devnull], 69, "contains no keys"), (["--to", then, "--match", ""], 64, "is empty"),
                 (["--to", then, "--keys", os.path.join(self.folder, "none")], 69, "cannot read"),
-                (["--to", then, "--match", "a", "--match", "b"], 64, "only once"),
+                (["--to", then, "--db", 0, "--db", 1], 64, "only once"),
+                (["--to", then, *(f"--match={number}" for number in range(65))], 64, "at most 64 times"),
                 (["--to", then, "--shard", "7"], 69, "matches no node"),
                 (["--to", then, "--node", self.start("--appendonly", "no")], 69, "needs appendonly yes")):
             self.assertIn(reason, self.tool("undo", *words, "--yes", status=status))

@@ -57,7 +57,9 @@ class KeyHistory:
         self._jobs, self._since_ms, self._until_ms = jobs, since_ms, until_ms
         self._is_json = args.json
         names = {*map(os.fsencode, args.names), *(read_keys(args.keys) if args.keys else ())}
-        self._words: List[Word] = ["SINCE", max(since_ms, 0), "MATCH", os.fsencode(args.match or "*")]
+        self._words: List[Word] = ["SINCE", max(since_ms, 0)]
+        for pattern in args.match or ["*"]:
+            self._words += ["MATCH", os.fsencode(pattern)]
         if names:
             self._words += ["KEYS", len(names), *names]
         if args.db is not None:

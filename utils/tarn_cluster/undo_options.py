@@ -15,6 +15,7 @@ from .undo_clocks import TRUST_OPTION
 TIME_TEXT = ("TIME formats: 10:42, 10:42:05.250, '2026-12-26 10:42:05' (each with an optional UTC offset such as "
              "+01:00 or Z), @1798281725 (Unix time), '10m ago' (s, m, h or d), or now. A time without an offset is "
              "local time. A time that the tool prints may end in /ID:OFFSET,..., which selects exact WAL offsets.")
+PATTERNS_MAX = 64               # KEY_CHOICE_PATTERNS_MAX in src/core/undo/key_choice.h
 
 
 class _Once(argparse.Action):
@@ -28,6 +29,19 @@ class _Once(argparse.Action):
         if value == "":
             parser.error(f"{option} is empty")
         setattr(namespace, self.dest, value)
+
+
+class _Patterns(argparse.Action):
+    """Collects the distinct values of --match. Refuses an empty one, as after a mistake in a shell variable."""
+
+    def __call__(self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, value: Any,
+                 option: Optional[str] = None) -> None:
+        if value == "":
+            parser.error(f"{option} is empty")
+        patterns = tuple(dict.fromkeys([*getattr(namespace, self.dest), value]))
+        if len(patterns) > PATTERNS_MAX:
+            parser.error(f"{option} may be given at most {PATTERNS_MAX} times; to list individual keys, use --keys")
+        setattr(namespace, self.dest, patterns)
 
 
 def _database(text: str) -> int:
@@ -51,7 +65,8 @@ def add_history_options(parser: Parser) -> None:
                            "as the TLS private key")
     keys.add_argument("--keys", action=_Once, metavar="FILE",
                       help="list changes to the keys in this file, one per line; - reads standard input")
-    keys.add_argument("--match", action=_Once, metavar="PATTERN", help="list changes to keys that match this glob pattern")
+    keys.add_argument("--match", action=_Patterns, default=(), metavar="PATTERN",
+                      help="list changes to keys that match this glob pattern; repeat it to match any of several")
     keys.add_argument("--db", action=_Once, type=checked(_database), metavar="N",
                       help="list changes to keys in this database")
     keys.add_argument("--event", action=_Once, metavar="NAME",
@@ -80,7 +95,8 @@ def add_choice_options(parser: Parser) -> None:
                         help="keep keys that clients wrote after the unwanted change")
     parser.add_argument("--until", action=_Once, type=checked(parse_time), metavar="TIME",
                         help="time at which the unwanted change ended, for --keep-newer; optional with --before")
-    parser.add_argument("--match", action=_Once, metavar="PATTERN", help="select only keys that match this glob pattern")
+    parser.add_argument("--match", action=_Patterns, default=(), metavar="PATTERN",
+                        help="select only keys that match this glob pattern; repeat it to match any of several")
     parser.add_argument("--keys", action=_Once, metavar="FILE",
                         help="select only the keys in this file, one per line; - reads standard input")
     parser.add_argument("--db", action=_Once, type=checked(_database), metavar="N",

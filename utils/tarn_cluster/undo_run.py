@@ -40,7 +40,7 @@ class Choice(NamedTuple):
 
     slots: FrozenSet[int]
     database: Optional[int] = None
-    pattern: Optional[bytes] = None
+    patterns: Sequence[bytes] = ()                          # a key must match one of them, unless there are none
     keys: Optional[Mapping[int, Sequence[bytes]]] = None    # by slot
 
     def names(self, slots: Sequence[int]) -> List[bytes]:
@@ -53,8 +53,8 @@ class Choice(NamedTuple):
         words: List[Word] = []
         if self.database is not None:
             words += ["DB", self.database]
-        if self.pattern is not None:
-            words += ["MATCH", self.pattern]
+        for pattern in self.patterns:
+            words += ["MATCH", pattern]
         if self.keys is not None:
             keys = self.names(slots)
             words += ["KEYS", len(keys), *keys]
@@ -122,7 +122,7 @@ class Pass:
     def unknown_keys(self) -> Tuple[int, List[bytes]]:
         """Counts and lists the named keys that existed neither then nor now. Earlier versions only let us count."""
         keys = self._choice.keys
-        if keys is None or self._choice.pattern or self.stop.is_set() or not self.is_counted:
+        if keys is None or self._choice.patterns or self.stop.is_set() or not self.is_counted:
             return 0, []
         names = self._choice.names(list(keys))
         if self._existing is None:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 import time
 from contextlib import closing, suppress
-from typing import AbstractSet, Callable, Dict, List, NamedTuple, Sequence
+from typing import AbstractSet, Callable, Dict, Iterable, List, NamedTuple, Sequence
 
 from .cluster import Cluster, read_cluster
 from .link import Access, Address, Link, NodeError
@@ -164,6 +165,15 @@ def check_keeps_newer(nodes: Sequence[Node]) -> None:
             raise NodeError(f"{node.address} runs an older Tarn without --keep-newer: upgrade it first")
         if node.info.get("aof_enabled") == "0":
             raise NodeError(f"--keep-newer needs appendonly yes on {node.address}")
+
+
+def check_patterns(nodes: Iterable[Node], patterns: Sequence[str]) -> None:
+    """Raises an error if there are several patterns, and a node accepts only one. An undo would otherwise change only
+    the upgraded shards."""
+    for node in nodes if len(patterns) > 1 else ():
+        if re.match(r"0\.[1-4]\.", node.info.get("tarn_version", "")):
+            raise NodeError(f"{node.address} runs an older Tarn that accepts only one --match: upgrade it first, or run "
+                            "this command once for each pattern")
 
 
 def no_past_text(node: Node) -> str:

@@ -38,10 +38,11 @@ from .undo_points import (are_skewed, check_past, find_offsets, is_ambiguous, pr
 from .undo_run import DIFFERENT, KINDS, Choice, Pass
 from .undo_screen import (diff_json, history_json, history_lines, kept_lines, left_lines, name_lines, plan_lines, tally_lines,
                           transaction_lines)
-from .undo_shards import Clock, Shards, check_fit, check_keeps_newer, clock_warnings, no_past_text, read_clocks, why_unfit
+from .undo_shards import (Clock, Shards, check_fit, check_keeps_newer, check_patterns, clock_warnings, no_past_text, read_clocks,
+                          why_unfit)
 
-# The options that a printed command repeats.
-REPEATED = ("match", "keys", "db", "shard")
+# The options that a printed command repeats, besides each --match.
+REPEATED = ("keys", "db", "shard")
 NEWER_WARNING = "Warning: writes made after the unwanted change are also rolled back. Use {} to keep them."
 
 
@@ -81,6 +82,7 @@ class UndoRun:
         now_ms = self._read_clocks(able)
         since_ms = check_past(time_of(self.args.since, now_ms), now_ms) if self.args.since else 0
         if key_history.is_wanted(self.args):
+            check_patterns((node for logs in shards for node in logs), self.args.match)
             until = self.args.until
             until_ms = check_past(time_of(until, now_ms), now_ms) if until and not until.is_now else None
             return key_history.KeyHistory(self.jobs, self.args, since_ms, until_ms).show(shards, self.console.is_terminal)
@@ -202,6 +204,7 @@ class UndoRun:
         """The keys and the moment that the options name."""
         slots = self._shard_slots()
         cluster = self.shards.cluster
+        check_patterns(cluster.nodes.values(), self.args.match)
         sharded = None if self.shards.is_single else cluster.sharded_databases
         if self.args.db and not self.shards.is_single and sharded is None:
             raise NodeError("this cluster runs a version that supports only database 0")
@@ -217,8 +220,7 @@ class UndoRun:
             chosen = range(cluster.used_databases) if self.args.db is None else [self.args.db]
             if sharded is not None and not sharded.issuperset(chosen) and ANCHOR in slots:
                 keys[ANCHOR] = names    # any of them may be in a whole database
-        choice = Choice(slots if keys is None else frozenset(keys), self.args.db,
-                        os.fsencode(self.args.match) if self.args.match else None, keys)
+        choice = Choice(slots if keys is None else frozenset(keys), self.args.db, tuple(map(os.fsencode, self.args.match)), keys)
         goal = self._read_goal(self.shards.owners(choice.slots), choice.slots)
         if self.args.keep_newer:
             self._read_damage_end(goal, self.shards.owners(choice.slots))
@@ -319,9 +321,11 @@ class UndoRun:
         return [] if all(when.is_now for when, _ in points) else version_warnings(nodes)
 
     def _choice_text(self, choice: Choice) -> str:
+        """Describes the selected keys for a plan."""
         text = "all keys" if choice.keys is None else count_text(len(set().union(*choice.keys.values())), "named key")
-        if choice.pattern:
-            text = f"{'the keys' if choice.keys is None else 'those of ' + text} that match {key_text(choice.pattern)}"
+        if choice.patterns:
+            patterns = " or ".join(map(key_text, choice.patterns))
+            text = f"{'the keys' if choice.keys is None else 'those of ' + text} that match {patterns}"
         if choice.database is not None:
             text += f" in database {choice.database}"
         if self.args.shard or self.shards.is_single:
@@ -336,8 +340,7 @@ class UndoRun:
             if living:
                 options.update(node=living[0], shard=living[0] if self.args.shard else None)
         words = ["undo", *moment, *["--functions"] * self.args.functions, *[TRUST_OPTION] * self.args.trust_timestamps]
-        for name in REPEATED:
-            given = options[name]
+        for name, given in [*(("match", pattern) for pattern in self.args.match), *((name, options[name]) for name in REPEATED)]:
             if given not in (None, ""):
                 # The parser would take a value that begins with a dash for an option.
                 words += [f"--{name}={given}"] if re.match("-.", str(given)) else [f"--{name}", str(given)]

@@ -7,6 +7,7 @@
 #include "core/store/store.h"
 
 #define KEY_CHOICE_ANY_DATABASE UINT32_MAX
+#define KEY_CHOICE_PATTERNS_MAX 64
 
 struct key_choice {
     struct slot_set slots; /* of the keys' names */
@@ -15,18 +16,29 @@ struct key_choice {
     const struct database_set *sharded;
     struct slot_set owning_slots;
     uint32_t database; /* or KEY_CHOICE_ANY_DATABASE */
-    bool has_pattern;
-    struct span pattern;
+    /* A name must match one of these glob patterns, unless there are none. */
+    struct span patterns[KEY_CHOICE_PATTERNS_MAX];
+    uint32_t patterns_count;
     /* NULL, or a store of all slots whose database 0 has the chosen names as keys. It has the
      * secret of the stores that are compared, and does not change. */
     const struct store *names;
 };
 
+/* Whether the patterns select this name. */
+static inline bool key_choice_matches(const struct key_choice *choice, struct span name) {
+    for (uint32_t i = 0; i < choice->patterns_count; i++) {
+        if (glob_match(choice->patterns[i], name)) {
+            return true;
+        }
+    }
+    return choice->patterns_count == 0;
+}
+
 /* Whether a key of this name is chosen in some database. hash: store_hash() of the name. */
 static inline bool key_choice_has_name(const struct key_choice *choice, uint16_t slot,
                                        struct span name, uint64_t hash) {
     return (choice->names == NULL || store_find(choice->names, 0, slot, hash, name) != NULL) &&
-           (!choice->has_pattern || glob_match(choice->pattern, name));
+           key_choice_matches(choice, name);
 }
 
 static inline bool key_choice_has_database(const struct key_choice *choice, uint32_t database) {

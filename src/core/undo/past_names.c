@@ -64,7 +64,7 @@ bool past_names_is_in_share(const struct past_names *names, const struct past_sh
 }
 
 bool past_names_is_needed(const struct past_names *names, uint16_t slot, struct span name) {
-    if (names->choice->names == NULL && !names->choice->has_pattern) {
+    if (names->choice->names == NULL && names->choice->patterns_count == 0) {
         return true;
     }
     uint64_t hash = past_names_hash(names, name);

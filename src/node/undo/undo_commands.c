@@ -180,8 +180,8 @@ static void write_command(struct session *session) {
 #define JOB_ROW UNDO_ROW, .flags = UNDO_FLAGS | COMMAND_STALE, .complexity = "O(1)"
 #define MOMENT_SYNTAX "AT unix-time-milliseconds [POSITION position]"
 #define CHOICE_SYNTAX                                                                              \
-    MOMENT_SYNTAX " [SLOTS ranges] [DB index] [MATCH pattern] [KEYS count name [name ...]] "       \
-                  "[UNTIL end-time-milliseconds]"
+    MOMENT_SYNTAX " [SLOTS ranges] [DB index] [MATCH pattern [MATCH pattern ...]] "                \
+                  "[KEYS count name [name ...]] [UNTIL end-time-milliseconds]"
 #define COMPARISON_SYNTAX CHOICE_SYNTAX " [SUPPLIED] [KEEPNEWER] [MARKS marks]"
 #define REBUILDING                                                                                 \
     "O(1). The background job is O(N) where N is the number of keys plus the log records since "   \
@@ -248,7 +248,7 @@ static const struct command subcommands[] = {
         .summary = "Starts a job that lists the write history: bulk changes such as FLUSHALL, "
                    "per-minute totals and changes to individual keys.",
         .syntax =
-            "[SINCE unix-time-milliseconds] [DB index] [MATCH pattern] "
+            "[SINCE unix-time-milliseconds] [DB index] [MATCH pattern [MATCH pattern ...]] "
             "[KEYS count name [name ...]] [EVENT event] [TO last-time-milliseconds] [FORMER id] "
             "[PARTS transaction-ids]",
     },

@@ -22,9 +22,11 @@ static struct span copy_to(struct buffer *room, struct span text) {
 static bool copy_arguments(struct undo_job *job) {
     struct undo_request *request = &job->request;
     const size_t spans_bytes = request->keys_count * sizeof(struct span);
-    size_t size_bytes = spans_bytes + request->choice.pattern.length + request->marks.length +
-                        request->transactions.length + request->wish.offsets.length +
-                        request->until_offsets.length + 1;
+    size_t size_bytes = spans_bytes + request->marks.length + request->transactions.length +
+                        request->wish.offsets.length + request->until_offsets.length + 1;
+    for (uint32_t i = 0; i < request->choice.patterns_count; i++) {
+        size_bytes += request->choice.patterns[i].length;
+    }
     for (uint32_t i = 0; i < request->keys_count; i++) {
         size_bytes += request->keys[i].length;
     }
@@ -38,7 +40,9 @@ static bool copy_arguments(struct undo_job *job) {
         keys[i] = copy_to(&job->arguments, request->keys[i]);
     }
     request->keys = keys;
-    request->choice.pattern = copy_to(&job->arguments, request->choice.pattern);
+    for (uint32_t i = 0; i < request->choice.patterns_count; i++) {
+        request->choice.patterns[i] = copy_to(&job->arguments, request->choice.patterns[i]);
+    }
     request->wish.offsets = copy_to(&job->arguments, request->wish.offsets);
     request->until_offsets = copy_to(&job->arguments, request->until_offsets);
     request->marks = copy_to(&job->arguments, request->marks);

@@ -108,6 +108,25 @@ static const char *parse_event(struct span name, enum event *event) {
     return "ERR EVENT needs the name of a keyspace event, such as del, expired or hset";
 }
 
+/* Returns an error, or NULL. */
+static const char *add_pattern(struct key_choice *choice, struct span pattern) {
+    _Static_assert(KEY_CHOICE_PATTERNS_MAX == 64, "the error below names the limit");
+    if (choice->patterns_count == KEY_CHOICE_PATTERNS_MAX) {
+        return "ERR MATCH can be given at most 64 times";
+    }
+    choice->patterns[choice->patterns_count++] = pattern;
+    return NULL;
+}
+
+/* Drops all patterns if one of them is "*". As in SCAN, that selects the empty name, too. */
+static void simplify_patterns(struct key_choice *choice) {
+    for (uint32_t i = 0; i < choice->patterns_count; i++) {
+        if (glob_is_any(choice->patterns[i])) {
+            choice->patterns_count = 0;
+        }
+    }
+}
+
 /* `values` are the arguments behind the word. Answers an error, or NULL. */
 static const char *take_word(struct undo_request *request, enum word word,
                              const struct span *values, uint32_t values_count) {
@@ -139,10 +158,7 @@ static const char *take_word(struct undo_request *request, enum word word,
         request->choice.database = (uint32_t)number;
         return error;
     case WORD_MATCH:
-        request->choice.has_pattern =
-            !glob_is_any(values[0]); /* As in SCAN: the empty name, too. */
-        request->choice.pattern = values[0];
-        return NULL;
+        return add_pattern(&request->choice, values[0]);
     case WORD_KEYS:
         if (!parse_up_to(values[0], values_count - 1, &number) || number == 0) {
             return "ERR KEYS needs a count of at least 1, followed by that many keys";
@@ -217,6 +233,7 @@ static const char *check_words(const struct undo_request *request, const bool is
                : NULL;
 }
 
+/* The words may come in any order, and only MATCH may be repeated. */
 const char *undo_request_parse(struct undo_request *request, enum undo_kind kind,
                                const struct span *args, uint32_t args_count) {
     *request = (struct undo_request){.kind = kind,
@@ -226,7 +243,8 @@ const char *undo_request_parse(struct undo_request *request, enum undo_kind kind
     bool is_given[WORDS] = {false};
     for (uint32_t i = 0; i < args_count;) {
         const enum word word = find_word(kind, args[i++]);
-        if (word == WORDS || is_given[word] || (word_rows[word].has_value && i == args_count)) {
+        if (word == WORDS || (is_given[word] && word != WORD_MATCH) ||
+            (word_rows[word].has_value && i == args_count)) {
             return SYNTAX_ERROR;
         }
         is_given[word] = true;
@@ -236,6 +254,7 @@ const char *undo_request_parse(struct undo_request *request, enum undo_kind kind
         }
         i += (word_rows[word].has_value ? 1 : 0) + (word == WORD_KEYS ? request->keys_count : 0);
     }
+    simplify_patterns(&request->choice);
     request->wants_key_changes = is_given[WORD_MATCH] || is_given[WORD_KEYS] || is_given[WORD_DB] ||
                                  is_given[WORD_EVENT] || is_given[WORD_TO];
     return check_words(request, is_given);

@@ -12,7 +12,7 @@ enum undo_kind { UNDO_HISTORY, UNDO_FIND, UNDO_DIFF, UNDO_APPLY, UNDO_EXPORT, UN
 struct undo_request {
     enum undo_kind kind;
     struct moment_wish wish;  /* of a history: the time from which on it is read */
-    struct key_choice choice; /* without its names. The pattern points into the arguments */
+    struct key_choice choice; /* without its names. The patterns point into the arguments */
     bool has_slots;
     bool is_supplied;
     bool is_rdb;

@@ -208,8 +208,8 @@ START_TEST(keys_outside_the_choice_are_left_alone) {
     say(&fixture, "FLUSHALL");
     say(&fixture, "MSET a:2 new b:2 new a:3 new");
     say(&fixture, "MOVE a:3 1");
-    fixture.choice.has_pattern = true;
-    fixture.choice.pattern = span_of_string("a:*");
+    fixture.choice.patterns_count = 1;
+    fixture.choice.patterns[0] = span_of_string("a:*");
     fixture.choice.database = 0;
     run(&fixture, true);
     expect_counts(&fixture, "1 0 1 0 0");
@@ -281,9 +281,9 @@ static void write_early(struct fixture *fixture) {
 START_TEST(a_key_that_is_written_during_its_comparison_is_compared_again) {
     struct fixture fixture = with_large_values();
     fixture.between_steps = write_early;
-    fixture.choice.has_pattern = true;
+    fixture.choice.patterns_count = 1;
     for (early_write = 0; early_write < UNIT_COUNT(early_writes); early_write++) {
-        fixture.choice.pattern = span_of_string(early_writes[early_write][0]);
+        fixture.choice.patterns[0] = span_of_string(early_writes[early_write][0]);
         fixture.asked = 0;
         run(&fixture, true);
         expect_counts(&fixture, "0 1 0 0 0");
@@ -301,8 +301,8 @@ static void write_the_same(struct fixture *fixture) {
 START_TEST(a_key_that_is_written_all_the_time_holds_up_no_undo) {
     struct fixture fixture = with_large_values();
     fixture.between_steps = write_the_same;
-    fixture.choice.has_pattern = true;
-    fixture.choice.pattern = span_of_string("{a}list");
+    fixture.choice.patterns_count = 1;
+    fixture.choice.patterns[0] = span_of_string("{a}list");
     run(&fixture, true);
     expect_counts(&fixture, "0 1 0 0 0");
     expect_moment(&fixture);
@@ -351,8 +351,8 @@ START_TEST(a_slot_that_is_refused_half_way_keeps_no_half_value) {
     say(&fixture, "DEL {a}set");
     store_bury_step(store, SIZE_MAX);
     const size_t used_bytes = store->heap.used_bytes;
-    fixture.choice.has_pattern = true;
-    fixture.choice.pattern = span_of_string("{a}set");
+    fixture.choice.patterns_count = 1;
+    fixture.choice.patterns[0] = span_of_string("{a}set");
     fixture.enter = refuse_at_step;
     for (fixture.asked = 0; entry_of(&fixture, "{a}set") == NULL; fixture.asked++) {
         store_bury_step(store, SIZE_MAX);

@@ -188,7 +188,7 @@ static bool covers(const struct fixture *fixture, const struct past_part *part, 
 static void sum_covered(struct key_visit *visit, const struct entry *entry) {
     const struct key_choice *choice = &visit->fixture->choice;
     bool is_covered = covers(visit->fixture, visit->part, entry_key(entry));
-    ck_assert(is_covered || choice->names != NULL || choice->has_pattern);
+    ck_assert(is_covered || choice->names != NULL || choice->patterns_count != 0);
     visit->sum += is_covered ? digest_entry(visit->database, entry, 0) : 0;
 }
 
@@ -386,8 +386,8 @@ START_TEST(parts_and_exports_have_the_data_of_the_moment) {
     draw_limits(fixture);
     check_export(fixture);
     slot_set_add(&fixture->choice.slots, slot_of_key(span_of_string("tag")));
-    fixture->choice.has_pattern = true;
-    fixture->choice.pattern = span_of_string("*[1-5]");
+    fixture->choice.patterns_count = 1;
+    fixture->choice.patterns[0] = span_of_string("*[1-5]");
     draw_limits(fixture);
     check_parts(fixture);
     size_t count;
@@ -395,7 +395,7 @@ START_TEST(parts_and_exports_have_the_data_of_the_moment) {
     for (int i = 0; i < 20; i++) {
         choose_name(fixture, keys[below(fixture, count)].name);
     }
-    fixture->choice.has_pattern = false;
+    fixture->choice.patterns_count = 0;
     draw_limits(fixture);
     check_parts(fixture);
     fixture_free(fixture);
