@@ -18,9 +18,18 @@ from site_scenarios import SiteScenarios
 from tarn_cluster import backup
 from tarn_cluster.backup_draft import Draft, locked
 from tarn_cluster.backup_status import DUE_FIELD, SUCCESS_FIELD
+from tarn_cluster.node import named_fields
 from tarn_cluster.rclone import Rclone, UnresponsiveError
 
 SINGLE = "cluster-enabled no"
+# The manual of version 0.4.0 has these rules.
+RELEASED_LOGIN = ("on >PASSWORD ~* +info +ping +time +cluster +sync +psync +replconf +undo -undo|apply +acl|list +acl|overrides "
+                  "+config|overrides")
+
+
+def documented_login() -> str:
+    """Returns the ACL rules of the user `backup` in the manual."""
+    return str(re.findall(r"(?m)^ACL SETUSER backup (.*)", Path(TOP, "docs/backup.md").read_text("utf-8"))[0])
 
 
 class Backups(SiteScenarios):
@@ -39,9 +48,9 @@ class Backups(SiteScenarios):
     def backup(self, node: Machine, *words: object, status: int = 0) -> str:
         return self.tool("backup", *words, "--node", node, status=status)
 
-    def assert_stale_backup_has_all_data(self, node: Machine) -> None:
-        self.assertIn("add --allow-stale", self.backup(node, "stale", status=REFUSED))
-        self.assertIn("may lack their latest writes.\n", self.backup(node, "stale", "--allow-stale"))
+    def assert_stale_backup_has_all_data(self, node: Machine, *login: str) -> None:
+        self.assertIn("add --allow-stale", self.backup(node, "stale", *login, status=REFUSED))
+        self.assertIn("may lack their latest writes.\n", self.backup(node, "stale", "--allow-stale", *login))
         target = self.start(SINGLE)
         self.assertIn("may lack their latest writes.\n", self.tool("restore", "stale", "--yes", "--node", target))
         self.assertEqual(target.ask("MGET", *self.data), list(self.data.values()))
@@ -194,15 +203,19 @@ class Backups(SiteScenarios):
             self.backup(node, "new")
 
     def test_the_documented_login_and_the_times_outlast_the_primaries(self) -> None:
-        rules = re.findall(r"(?m)^ACL SETUSER (backup .*)", Path(TOP, "docs/backup.md").read_text("utf-8"))[0]
-        nodes = self.create(4, f"user {rules}", shards=2)
+        nodes = self.create(4, f"user backup {documented_login()}", f"user released {RELEASED_LOGIN}", shards=2)
 
         def times(node: Machine) -> List[str]:
             return [node.info(SUCCESS_FIELD), node.info(DUE_FIELD)]
         with mock.patch.dict(os.environ, TARN_PASSWORD="PASSWORD"):
+            for words in (["old"], ["old-moment", "--at", "now"]):
+                self.assertNotRegex(self.backup(nodes[0], *words, "--user", "released"), "Not in the backup|Warning")
             for words in (["once"], ["series", "--keep", "1", "--at", "now"]):
                 self.assertEqual(nodes[0].info(DUE_FIELD), "")
                 self.assertNotRegex(self.backup(nodes[0], *words, "--user", "backup"), "Not in the backup|Warning")
+            denied = {named_fields(entry)["object"] for node in nodes for entry in node.ask("ACL", "LOG", 100)}
+            # CLUSTER MIGRATION can also start a migration. The tool falls back to CLUSTER GETSLOTMIGRATIONS.
+            self.assertLessEqual({command for command in denied if command.startswith(b"cluster")}, {b"cluster|migration"})
             success, due = expected = times(nodes[0])
             self.assertEqual(int(due) - int(success), 26 * 3600)
             self.lose(nodes[0], nodes[2], nodes[3])
@@ -212,6 +225,15 @@ class Backups(SiteScenarios):
         eventually(lambda: saved in b"".join(map(Path.read_bytes, Path(nodes[1].directory).glob("backup-status"))))
         nodes[1].start()
         self.assertEqual(times(nodes[1]), expected)
+
+    def test_the_documented_login_cannot_change_a_cluster_even_if_it_had_the_released_rules(self) -> None:
+        node = self.start()
+        for rules in RELEASED_LOGIN, documented_login():
+            node.ask("ACL", "SETUSER", "backup", *rules.split())
+        for command in ("CLUSTER RESET HARD", "CLUSTER SITE PROMOTE", "CLUSTER FAILOVER TAKEOVER", "CLUSTER FORGET a",
+                        "CLUSTER FLUSHSLOTS", "CLUSTER OVERRIDE", "CLUSTER MIGRATION IMPORT 0 1", "CLUSTER MEET a 1",
+                        "UNDO APPLY AT 1", "PSYNC ? -1"):
+            self.assertIn(b"no permissions", node.ask("ACL", "DRYRUN", "backup", *command.split()), command)
 
     def test_a_schedule_that_never_succeeds_becomes_due(self) -> None:
         node = self.start(SINGLE)
@@ -228,8 +250,11 @@ class Backups(SiteScenarios):
     def test_the_standby_site_is_backed_up_without_the_home_site(self) -> None:
         east, west = self.create_sites(2, 2, shards=2)
         eventually(lambda: sum(node.ask("DBSIZE") for node in west) == len(self.data) and self.sites(west[0])["promotable"])
+        for node in west:
+            node.ask("ACL", "SETUSER", "backup", *documented_login().split())
         self.lose(*east)
-        self.assert_stale_backup_has_all_data(west[0])
+        with mock.patch.dict(os.environ, TARN_PASSWORD="PASSWORD"):
+            self.assert_stale_backup_has_all_data(west[0], "--user", "backup")
 
     def test_a_stale_backup_replaces_no_good_one(self) -> None:
         primary, replica = self.create(2, "appendonly no", "cluster-replica-no-failover yes")
