@@ -121,6 +121,20 @@ class Configuration(Tools):
         self.assertRegex(users.read_text("ascii"), f"user default .*{HASH}")
         self.assertIn(HASH, replica.text("ACL", "GETUSER", "default"))
 
+    def test_the_plan_names_the_logins_that_change(self) -> None:
+        node = self.start()
+        node.ask_in_turn([("ACL", "SETUSER", name, "on", ">secret") for name in ("app", "gone", "locked", "reader", "same")])
+        self.tool("backup", self.backup)
+        self.assertNotIn("Warning", self.restore("--dry-run"))
+        node.ask_in_turn([("ACL", "SETUSER", "app", "resetpass", ">current"), ("ACL", "DELUSER", "gone"),
+                          ("ACL", "SETUSER", "locked", "off"), ("ACL", "SETUSER", "reader", "+get")])
+        said = self.restore("--dry-run")
+        for text in ("user app: replace (accepts a password that does not work now, loses 1 current password)\n",
+                     "user reader: replace (gets other permissions)\n", "even if they were revoked since: app, gone, locked. "):
+            self.assertIn(text, said)
+        self.edit(users={"default": "off"}, option_overrides={"appendonly": "no"})
+        self.assertRegex(self.restore("--dry-run"), "(?s)can no longer log in.*last administrator.*will be turned off")
+
     def test_overrides_are_restored_as_overrides(self) -> None:
         options = ("--cluster-shared-config", "yes", "--cluster-secret", "shared between the nodes",
                    "--user", "retired", "on", "--user", "copier", *ADMIN, "-acl", "-config")

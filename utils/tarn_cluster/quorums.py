@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import List, Mapping, Sequence
+from typing import Dict, List, Mapping, Sequence
 
 from . import site_layout
 from .cluster import Cluster, living_shards, local_nodes
@@ -45,15 +45,24 @@ def failover_warnings(cluster: Cluster, leaving: Node) -> List[str]:
 
 
 def option_warnings(cluster: Cluster, options: Mapping[str, str]) -> List[str]:
-    """Names each shard that is too small for these new option values, and warns if the shards' sizes are uncertain."""
+    """Names each shard that is too small for these new option values, or would need all of its nodes. Also warns if the
+    shards' sizes are uncertain."""
     changes = {name.replace("-slaves-", "-replicas-"): value for name, value in options.items() if value.isdecimal()}
     quorum = int(changes.get("write-quorum", 0))
     minimums = {node.id: _minimum_of(node, changes) for node in cluster.nodes.values() if changes.keys() & MINIMUM_OPTIONS}
     lines = _unread_notes(living_shards(cluster)) if minimums else []
+    tight: Dict[str, List[Node]] = {}       # the primaries of shards without a node to spare, by the setting
     for shard in living_shards(cluster):
         # A standalone primary does not count the replicas of its replicas.
         size = 1 + shard[0].number("connected_slaves") if cluster.is_single else len(shard)
-        lines += _warnings(shard[0], size, quorum, minimums.get(shard[0].id, 0))
+        minimum = minimums.get(shard[0].id, 0)
+        lines += _warnings(shard[0], size, quorum, minimum)
+        if 1 < size == max(quorum, minimum + 1):
+            setting = f"write-quorum {quorum}" if size == quorum else f"{COUNT_OPTION} {minimum}"
+            tight.setdefault(setting, []).append(shard[0])
+    lines += [f"Warning: {setting} needs every running node in the shard{'s' * (len(primaries) > 1)} of "
+              f"{named(node.address for node in primaries)}. Writes will fail while any one of them is down or restarts."
+              for setting, primaries in tight.items()]
     needed = max(quorum, 1 + max(minimums.values(), default=0))
     if needed > 1 and _may_be_outdated(cluster):
         lines.append(f"Warning: the topology may be outdated, and this change stops writes in any shard with fewer than "

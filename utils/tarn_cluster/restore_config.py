@@ -20,10 +20,12 @@ from .cluster import Cluster, read_info
 from .effort import size_text
 from .link import Link, NodeError, RefusedError
 from .node import Node, count_text, named
+from .option_risks import option_risks
 from .quorums import option_warnings
 from .settings import OPTION, USER, names_of, option_text, read_settings, setting_of, shown
 from .settings_change import can_store, send, store, user_command
 from .settings_overrides import Command, Overrides
+from .user_risks import gains_passwords, lockout_warnings, login_changes, rules_of
 
 # ACL SETUSER applies all rules or none, and names the first invalid one. With this last rule it only validates.
 INVALID_RULE = "tarn-cluster-validation"
@@ -125,22 +127,41 @@ class ConfigRestore:
         return ""
 
     def plan_lines(self) -> List[str]:
-        """Describes the changes, without secrets."""
+        """Describes the changes, the logins that they affect, and their risks, without secrets."""
         existing = set(names_of(self._nodes, USER))
         lines = [f"    option {shown(name)}: set to {option_text(name, value)}" for name, value in self._options.items()]
-        lines += [f"    user {shown(name)}: {'delete' if rules is None else 'replace' if name in existing else 'create'}"
-                  for name, rules in self._users.items()]
+        for name, rules in self._users.items():
+            changes = ", ".join(login_changes(self._definitions(name), rules))
+            lines.append(f"    user {shown(name)}: {'delete' if rules is None else 'replace' if name in existing else 'create'}"
+                         + (f" ({changes})" if changes else ""))
         lines.insert(0, "No users or options will be changed." if not lines else
                      f"After the keys, these changes are {'stored as overrides' if self._is_shared else 'applied'}:")
         if others := sorted(existing - {*self._saved.users, *self._saved.user_overrides}):
             lines.append(f"Users that are not in the backup are kept: {named(map(shown, others))}")
+        lines += self._login_warnings()
         if self._own_user in self._users and not accepts(self._users[self._own_user], self._cluster.access.password):
             lines.append(f"Warning: your current login as {shown(self._own_user)} will stop working. Make sure that you "
                          "know an administrator's password from the time of the backup.")
         unsaved = [node.address for node in self._nodes if not can_store(node, self._kinds)]
         if unsaved and not self._is_shared:
             lines.append(f"These nodes have no config file, so the changes last only until a restart: {named(unsaved)}")
+        # apply() skips a maxmemory that is too low.
+        options = {name: value for name, value in self._options.items() if name != "maxmemory" or not self._why_too_small(value)}
+        lines += option_risks(self._cluster, dict.fromkeys(self._cluster.nodes, options))
         return [*lines, *option_warnings(self._cluster, self._options), *self._saved.omissions, *self._problem_lines()]
+
+    def _definitions(self, name: str) -> List[Optional[str]]:
+        """Returns the user's current rules on each node, or None for a node that lacks the user."""
+        return [(node.users or {}).get(name) for node in self._nodes]
+
+    def _login_warnings(self) -> List[str]:
+        """Names all users whose passwords may have been revoked since the backup, and warns of a lockout."""
+        lines = lockout_warnings(self._nodes, lambda _: {name: rules_of(rules) for name, rules in self._users.items()})
+        if names := [shown(name) for name, rules in self._users.items() if gains_passwords(self._definitions(name), rules)]:
+            lines.append("Warning: these logins will work as they did in the backup, even if they were revoked since: "
+                         f"{', '.join(names)}. To replace a password afterwards, run: "
+                         + self._cluster.suggest("users", "set", "NAME", "resetpass", "-"))
+        return lines
 
     def _problem_lines(self) -> List[str]:
         return [f"{problem.rstrip('.')}." for problem in self.problems]

@@ -18,6 +18,7 @@ from .findings import remedy_of
 from .labels import Names
 from .link import Access, Link, NodeError
 from .node import Node, count_text, named
+from .option_risks import option_risks
 from .quorums import QUORUM_OPTIONS, option_warnings
 from .settings import (OPTION, USER, Setting, differences, names_of, option_text, read_node_settings, read_settings,
                        rule_text, setting_of, shown, values_of)
@@ -25,6 +26,7 @@ from .settings_change import can_store, send, store, user_command
 from .settings_overrides import Command, Overrides
 from .settings_pending import pending_notes, requirepass_warnings
 from .single_server import read_servers
+from .user_risks import Rules, lockout_warnings, rules_of
 
 DIFFERENT = 1                   # the exit code if nodes differ, or could not be compared
 READ_COMMANDS = {USER: "ACL LIST", OPTION: "CONFIG GET"}
@@ -69,7 +71,10 @@ class SettingsRun:
         return self._change([("CONFIG", "SET", *(word for pair in pairs for word in pair))], kinds)
 
     def _check_capacity(self, options: Mapping[str, Mapping[str, str]]) -> None:
-        """Announces the nodes whose data would not fit with these options, by node ID. Refuses a harmful change without --force."""
+        """Announces the risks of these options, by node ID, and the nodes whose data would not fit. Refuses a harmful
+        eviction without --force."""
+        for line in option_risks(self.cluster, options):
+            self.say(line)
         announce(option_shortages(self.cluster, options), self.say, self.args.force, "Delete keys first, or choose higher limits.")
 
     def _prepare_password(self, password: str) -> None:
@@ -164,7 +169,13 @@ class SettingsRun:
 
     # ---- changing users: each function shows its plan, and returns the commands ----
 
+    def _check_lockout(self, changes: Callable[[Node], Mapping[str, Rules]]) -> None:
+        """Warns if these changed users of each node leave no administrator."""
+        for line in lockout_warnings(self.nodes, changes):
+            self.say(line)
+
     def _plan_rules(self, name: str, *given: str) -> List[Command]:
+        """An override adds the rules to the user of one node. Otherwise each node adds them to its own."""
         if rule_text(name) != shown(name):
             raise NodeError("the user name must come before the ACL rules")
         rules = [">" + _ask(f"New password for {shown(name)}") if rule == "-" else rule for rule in given]
@@ -177,6 +188,11 @@ class SettingsRun:
         elif len(setting.variants) > 1 and "reset" not in rules:
             self.say("Each node adds these rules to the user's existing rules, so the user may still differ between "
                      "nodes. Start with the rule `reset` to replace all rules.")
+
+        def changed(node: Node) -> Dict[str, Rules]:
+            model = self.overrides.writers[0] if self.overrides.writers else node
+            return {name: [*(rules_of((model.users or {}).get(name)) or ()), *rules]}
+        self._check_lockout(changed)
         return [("ACL", "SETUSER", name, *rules)]
 
     def _plan_deletion(self, *names: str) -> List[Command]:
@@ -194,9 +210,11 @@ class SettingsRun:
                      f"{shown(name)} will be deleted, and its connections will be closed.")
             if not is_absent or not self.overrides.writers or name in self.overrides.names(USER):
                 deleted.append(name)
+        self._check_lockout(lambda _: dict.fromkeys(deleted))
         return [("ACL", "DELUSER", *deleted)] if deleted else []
 
     def _plan_copy(self, source: str, *names: str) -> List[Command]:
+        """All nodes get these users as the source has them."""
         model = self.cluster.find(source)
         if model.users is None:
             raise NodeError(model.problem or f"{model.address} rejected ACL LIST")
@@ -205,6 +223,8 @@ class SettingsRun:
                 raise NodeError(f"{model.address} has no user {shown(name)}")
             self._show_setting(setting_of(self.nodes, USER, name))
             self.say(f"The rules and passwords of {shown(name)} will be copied from {model.address}.")
+        copied = {name: rules_of(model.users[name]) for name in names}
+        self._check_lockout(lambda _: copied)
         return [user_command(name, model.users[name]) for name in names]
 
     # ---- changing all nodes ----
@@ -224,8 +244,10 @@ class SettingsRun:
                       for name in found if kind == OPTION and name in QUORUM_OPTIONS}
         for line in option_warnings(self.cluster, configured):
             self.say(line)
-        if kind == OPTION:
-            hidden = {name: self.overrides.hidden_values(kind, name) for name in found}
+        hidden = {name: self.overrides.hidden_values(kind, name) for name in found}
+        if kind == USER:
+            self._check_lockout(lambda node: {name: rules_of(values.get(node.id)) for name, values in hidden.items()})
+        else:
             self._check_capacity({node.id: {name: values[node.id] for name, values in hidden.items() if node.id in values}
                                   for node in self.nodes})
         if found and agreed(self.args):
