@@ -126,17 +126,12 @@ class Run:
     def check_cluster(self, cluster: Cluster) -> int:
         """Runs `check` on a cluster whose settings have been read. All is well only if there is no note either."""
         self.use_names(cluster)
-        said = []
-        script_notes = unsafe_scripts.check_notes(cluster)
-        replica_notes = capacity_plans.replica_notes(cluster)
-        for note in (*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
-                     *incident_notes(cluster), *intended_quorum_notes(cluster), *surplus_notes(cluster),
-                     *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
-                     *divergence_notes(cluster), *user_notes(cluster), *compression.compression_notes(cluster), *replica_notes,
-                     *script_notes):
-            said.append(note)
-        said += [*risk_notes(cluster), *setup_notes(cluster), *rescue_notes(cluster), *pending_notes(cluster),
-                 *requirepass_warnings(cluster)]
+        said = [*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
+                *incident_notes(cluster), *intended_quorum_notes(cluster), *surplus_notes(cluster),
+                *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
+                *divergence_notes(cluster), *user_notes(cluster), *compression.compression_notes(cluster),
+                *capacity_plans.replica_notes(cluster), *unsafe_scripts.check_notes(cluster), *risk_notes(cluster),
+                *setup_notes(cluster), *rescue_notes(cluster), *pending_notes(cluster), *requirepass_warnings(cluster)]
         for note in said:
             self.say(note)
         found = findings(cluster)
