@@ -118,7 +118,7 @@ class Servers(Tools):
             self.assertIn(f"{LOCKOUT} (default)", self.tool("users", "set", "default", rule, "--dry-run"))
         change("set", "default", "-debug")
         self.assertNotIn(LOCKOUT, self.tool("users", "reset", "default", "--dry-run"))
-        self.nodes[1].ask("ACL", "SETUSER", "default", "-acl|setuser")
+        self.nodes[1].ask("ACL", "SETUSER", "default", "-acl|setuser", "+acl|override")
         self.assertIn(LOCKOUT, self.tool("users", "copy", self.nodes[1], "default", "--dry-run"))
         change("set", "default", "reset", "on", "nopass", "+@all")
         change("set", "root", "on", ">secret", "+@all")
