@@ -187,6 +187,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/site_promotion.py utils/tarn_cluster/site_verbs.py \
 	utils/tarn_cluster/findings_sites.py \
 	utils/tarn_cluster/findings_users.py utils/tarn_cluster/recovery_sites.py \
+	utils/tarn_cluster/settings_pending.py \
 	utils/tarn_cluster/settings_verbs.py utils/tarn_cluster/single_server.py \
 	utils/tarn_cluster/heal.py utils/tarn_cluster/layout.py utils/tarn_cluster/link.py \
 	utils/tarn_cluster/local_server.py utils/tarn_cluster/main.py utils/tarn_cluster/members.py \
