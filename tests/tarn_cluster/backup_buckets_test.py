@@ -175,6 +175,25 @@ class Pauses(Tools):
                 self.assertEqual(sum("uploads" in request.query for request in bucket.requests), 2)
                 self.tool("restore", URL, "--dry-run")
 
+    def test_a_node_that_restarts_empty_before_a_repeated_transfer_replaces_no_backup(self) -> None:
+        bucket, node = MockBucket(self), self.start("--appendonly", "no", "--save", "")
+        node.ask("SET", "key", "value")
+        self.tool("backup", f"{URL}/2001-01-01T000000Z", "--data-only")
+        before, create = dict(bucket.objects), RemoteStorage.create
+        has_failed = threading.Event()
+
+        def fail_once(storage: RemoteStorage, path: str, expected_bytes: int = 0) -> Any:
+            if path.endswith(".rdb") and not has_failed.is_set():
+                has_failed.set()
+                node.server.process.kill()
+                node.server.process.wait()
+                node.server.start()
+                raise TransientError("SlowDown")
+            return create(storage, path, expected_bytes)
+        with mock.patch.object(RemoteStorage, "create", fail_once):
+            self.assertIn("has restarted", self.tool("backup", URL, "--keep", 1, "--data-only", status=REFUSED))
+        self.assertEqual(bucket.objects, before)
+
     def test_only_the_first_listing_has_a_short_time_limit(self) -> None:
         bucket = MockBucket(self)
         storage = RemoteStorage(URL)

@@ -116,6 +116,7 @@ class Backup:
         self.notes: List[str] = []
         self.origin: List[str] = []     # see backup_series.origin_of()
         self._config: Optional[SavedConfig] = None
+        self._asked: Set[str] = set()   # the IDs of the nodes from which a transfer has begun
 
     def include_config(self) -> None:
         """Reads the users and overrides. The notes say what is included and what is not."""
@@ -212,6 +213,9 @@ class Backup:
         again: buffering it would need local disk space, and Redis ignores keepalives during a full sync."""
         started = _now()
         self._count(0)
+        if node.id in self._asked:
+            self._require_same_process(node)
+        self._asked.add(node.id)
         with draft.create(name, node.data_bytes()) as file:
             timed = _TimedFile(file)
             try:
@@ -221,6 +225,13 @@ class Backup:
                     raise
                 raise _DroppedAfterPause(f"the storage accepted no data for {timed.pause_seconds:.0f} s, and then the "
                                          f"transfer failed: {error}") from None
+
+    def _require_same_process(self, node: Node) -> None:
+        """Raises NodeError if the node has restarted since it was read. It may be empty now, while the description would
+        still count its former keys. Retention would then delete the last backup that has them."""
+        with closing(self.cluster.link(node)) as link:
+            if parse_info(link.text("INFO", "server")).get("run_id") != node.info.get("run_id"):
+                raise NodeError(f"{node.address} has restarted during the backup, and may have lost data")
 
     def _receive(self, source: Source, node: Node, file: IO[bytes]) -> Fetched:
         """Writes the node's data to the file."""
