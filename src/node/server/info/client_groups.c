@@ -1,11 +1,23 @@
 #include "node/server/info/client_groups.h"
 
 #include "base/hash/hash.h"
+#include "base/memory.h"
 #include "base/units.h"
 #include "core/access/user.h"
 #include "node/server/info/moving_rate.h"
 #include "node/worker/connection/connection.h"
 #include "node/worker/worker.h"
+
+#include <stdlib.h>
+
+/* The index has a fixed size, which bounds both the memory and the time of a lookup. */
+#define BUCKETS 64
+#define BUCKET_ROWS 16
+
+struct client_bucket {
+    uint16_t count;
+    uint16_t rows[BUCKET_ROWS]; /* indexes */
+};
 
 /* Adds the amounts of `source`. The last command is that of the side with busier connections. */
 static void add_amounts(struct client_group *target, const struct client_group *source) {
@@ -27,33 +39,42 @@ static double importance_of(const struct client_group *group) {
            100 * (double)group->memory_bytes / (1024 * 1024);
 }
 
-void client_groups_add(struct client_groups *groups, struct client_group *group) {
+/* Adds a group, whose hash is set, to the row with its identity. A new identity gets a free place
+ * in its bucket. If there is none, the least important of these groups goes to `others`. */
+static void add_group(struct client_groups *groups, const struct client_group *group) {
+    if (groups->buckets == NULL) {
+        groups->buckets = memory_alloc_zeroed(BUCKETS * sizeof(*groups->buckets));
+    }
+    struct client_bucket *bucket = &groups->buckets[group->hash % BUCKETS];
     size_t count = 0;
     struct client_group *rows = client_groups_rows(groups, &count);
-    group->hash = hash_bytes(span_of(&group->identity, sizeof(group->identity)), 0);
-    for (size_t i = 0; i < count; i++) {
-        if (rows[i].hash == group->hash &&
-            memcmp(&rows[i].identity, &group->identity, sizeof(group->identity)) == 0) {
-            add_amounts(&rows[i], group);
+    for (size_t i = 0; i < bucket->count; i++) {
+        struct client_group *row = &rows[bucket->rows[i]];
+        if (row->hash == group->hash &&
+            memcmp(&row->identity, &group->identity, sizeof(group->identity)) == 0) {
+            add_amounts(row, group);
             return;
         }
     }
-    if (count < CLIENT_GROUPS_MAX) {
+    if (bucket->count < BUCKET_ROWS) {
+        bucket->rows[bucket->count++] = (uint16_t)count;
         buffer_append(&groups->rows, group, sizeof(*group));
         return;
     }
-    struct client_group *least = group;
-    for (size_t i = 0; i < count; i++) {
-        least = importance_of(&rows[i]) < importance_of(least) ? &rows[i] : least;
+    struct client_group *least = &rows[bucket->rows[0]];
+    for (size_t i = 1; i < BUCKET_ROWS; i++) {
+        struct client_group *row = &rows[bucket->rows[i]];
+        least = importance_of(row) < importance_of(least) ? row : least;
     }
-    add_amounts(&groups->others, least);
-    if (least != group) {
+    if (importance_of(least) < importance_of(group)) {
+        add_amounts(&groups->others, least);
         *least = *group;
+    } else {
+        add_amounts(&groups->others, group);
     }
 }
 
-/* Renews a connection's moving rate, unless the last measurement is too recent. */
-static void measure_rate(struct connection *connection) {
+void client_groups_measure(struct connection *connection) {
     const int64_t now_ms = connection->home->steady_ms;
     const int64_t since_ms =
         connection->surveyed_ms == 0 ? connection->created_ms : connection->surveyed_ms;
@@ -75,15 +96,16 @@ static void copy_text(char field[CLIENT_GROUP_TEXT_BYTES], const char *text) {
     }
 }
 
-/* A connection that is away runs commands on another worker, so it counts with its last rate. Its
- * names and its user change only at home, or while all workers are stopped. */
-void client_groups_add_connection(struct client_groups *groups, struct connection *connection) {
+/* While a connection is away, another worker uses its buffers and its last command. Its names and
+ * its user can still be read, because the commands that change them run at home or under a stop
+ * (node/worker/route.h). Tunnels are the exception, and are skipped. */
+void client_groups_add_connection(struct client_groups *groups,
+                                  const struct connection *connection) {
     if (connection->face == FACE_TUNNEL) {
         return;
     }
     struct client_group group = {.connections = 1};
     if (!connection->is_away) {
-        measure_rate(connection);
         group.blocked = connection_is_kept(connection);
         group.memory_bytes = connection_memory_bytes(connection);
         group.last_command = connection->last_command;
@@ -97,19 +119,37 @@ void client_groups_add_connection(struct client_groups *groups, struct connectio
     copy_text(identity->user, connection->user->name);
     copy_text(identity->name, connection->name);
     copy_text(identity->library, connection->library_name);
-    client_groups_add(groups, &group);
+    group.hash = hash_bytes(span_of(identity, sizeof(*identity)), 0);
+    add_group(groups, &group);
 }
 
 void client_groups_merge(struct client_groups *groups, const struct client_groups *other) {
     size_t count = 0;
     const struct client_group *rows = client_groups_rows(other, &count);
     for (size_t i = 0; i < count; i++) {
-        struct client_group group = rows[i];
-        client_groups_add(groups, &group);
+        add_group(groups, &rows[i]);
     }
     add_amounts(&groups->others, &other->others);
 }
 
+/* Orders groups by descending importance. */
+static int compare_importance(const void *a, const void *b) {
+    return (importance_of(a) < importance_of(b)) - (importance_of(a) > importance_of(b));
+}
+
+void client_groups_settle(struct client_groups *groups) {
+    size_t count = 0;
+    struct client_group *rows = client_groups_rows(groups, &count);
+    if (count > CLIENT_GROUPS_LISTED_MAX) {
+        qsort(rows, count, sizeof(*rows), compare_importance);
+        for (size_t i = CLIENT_GROUPS_LISTED_MAX; i < count; i++) {
+            add_amounts(&groups->others, &rows[i]);
+        }
+        groups->rows.length = CLIENT_GROUPS_LISTED_MAX * sizeof(*rows);
+    }
+}
+
 void client_groups_free(struct client_groups *groups) {
+    memory_free(groups->buckets);
     buffer_free(&groups->rows);
 }

@@ -1,19 +1,19 @@
 /* Client groups: the open connections of a survey, added up by application. Connections form a
  * group if they have the same host, user, client name and library.
  *
- *  1. There are at most CLIENT_GROUPS_MAX groups. When they are all taken, a busier group replaces
- *     the least busy one, which then counts toward `others`.
+ *  1. The sums are exact for up to about 500 groups. Beyond that, a busier group can replace a less
+ *     busy one, which then counts toward `others`.
  *  2. A forwarded client counts only on its entry node.
  *
- * Lifecycle: a zeroed struct is empty; client_groups_free(). The groups point to nothing of a
- * worker, so any thread may read them.
+ * Lifecycle: a zeroed struct is empty; add and merge; client_groups_settle(); client_groups_free().
+ * The groups point to nothing of a worker, so any thread may read them.
  */
 #ifndef TARN_SERVER_CLIENT_GROUPS_H
 #define TARN_SERVER_CLIENT_GROUPS_H
 
 #include "base/buffer.h"
 
-#define CLIENT_GROUPS_MAX 64
+#define CLIENT_GROUPS_LISTED_MAX 64
 #define CLIENT_GROUP_TEXT_BYTES 64 /* with the zero; a longer text is truncated */
 
 struct command_entry;
@@ -38,15 +38,21 @@ struct client_group {
 };
 
 struct client_groups {
-    struct buffer rows; /* of struct client_group */
+    struct buffer rows;            /* of struct client_group */
+    struct client_bucket *buckets; /* the index of the rows by hash; NULL without rows */
     struct client_group others;
 };
 
-/* Adds a connection, and renews its rate of commands. Call it on the connection's home worker. */
-void client_groups_add_connection(struct client_groups *groups, struct connection *connection);
-/* Adds a group whose identity is set. The function computes the hash. */
-void client_groups_add(struct client_groups *groups, struct client_group *group);
+/* Renews a connection's rate of commands, unless the last measurement is too recent. Call it on the
+ * connection's home worker, and not while the connection is away. */
+void client_groups_measure(struct connection *connection);
+/* Adds a connection with its last measured rate. Call it on the connection's home worker. */
+void client_groups_add_connection(struct client_groups *groups,
+                                  const struct connection *connection);
 void client_groups_merge(struct client_groups *groups, const struct client_groups *other);
+/* Keeps the CLIENT_GROUPS_LISTED_MAX most important groups, and adds the rest to `others`. Nothing
+ * may be added afterwards. */
+void client_groups_settle(struct client_groups *groups);
 void client_groups_free(struct client_groups *groups);
 
 /* Returns the groups in no particular order, and sets their number. */

@@ -38,6 +38,7 @@ struct surveyor {
     struct loop_timer timer;
     atomic_bool has_ended;
     enum stage stage;
+    bool groups_clients;        /* in this survey */
     struct question *describer; /* the question that was answered last in this survey, or NULL */
     /* While a description is asked for, `draft` belongs to the thread that clears is_offered. */
     atomic_bool is_offered;
@@ -209,16 +210,17 @@ static bool collect_description(struct surveyor *surveyor, int64_t now_us) {
            now_us - surveyor->description_asked_us < PATIENCE_US;
 }
 
-void surveyor_begin(struct surveyor *surveyor) {
+void surveyor_begin(struct surveyor *surveyor, bool groups_clients) {
     ASSERT(surveyor->stage == STAGE_IDLE);
     const int64_t now_us = clock_monotonic_us();
     collect_reports(surveyor, now_us); /* Late answers to the last survey. */
     surveyor->describer = NULL;
+    surveyor->groups_clients = groups_clients;
     for (uint32_t i = 0; i < surveyor->worker_count; i++) {
         struct question *question = &surveyor->questions[i];
         if (question->asked_us == 0) {
             question->asked_us = now_us;
-            question->cursor = (struct tally_cursor){0};
+            question->cursor = (struct tally_cursor){.groups_clients = groups_clients};
             store_task_wake(&question->task);
         }
     }
@@ -238,6 +240,7 @@ static void withdraw_description(struct surveyor *surveyor) {
 static void ask_description(struct surveyor *surveyor, int64_t now_us) {
     struct survey *draft = &surveyor->draft;
     draft->taken_us = now_us;
+    draft->has_clients = surveyor->groups_clients;
     for (uint32_t i = 0; i < surveyor->worker_count; i++) {
         const struct report *report = &surveyor->questions[i].last;
         tally_merge(&draft->tally, &report->tally);

@@ -32,6 +32,7 @@ struct survey {
      * the lines of describe_node() in survey.c. */
     struct buffer info;
     struct tally tally;
+    bool has_clients; /* the tally has its groups of clients */
     /* By worker: for how long it has not answered. 0: it has. Renewed even if the rest is not. */
     int64_t silent_ms[KEYSPACE_STORES_MAX];
     struct latency_percentiles percentiles;  /* latency-tracking-info-percentiles */
@@ -54,8 +55,8 @@ void surveyor_end(struct surveyor *surveyor);
 void surveyor_free(struct surveyor *surveyor);
 
 bool surveyor_is_idle(const struct surveyor *surveyor);
-/* The surveyor must be idle. */
-void surveyor_begin(struct surveyor *surveyor);
+/* The surveyor must be idle. Grouping the clients adds work for each connection. */
+void surveyor_begin(struct surveyor *surveyor, bool groups_clients);
 /* Call it after each run of the loop. True: a survey has ended, and the surveyor is idle. */
 bool surveyor_step(struct surveyor *surveyor);
 /* The address never changes. The content is valid until the next step. */

@@ -276,20 +276,44 @@ void tally_take(struct tally *tally, struct server *server, unsigned parts) {
 
 /* ---- step by step ---- */
 
+/* Rotates the worker's connections so that the one with this id comes first, if it is still open.
+ * The housekeeping's sweep may have moved it to the end since the last step. The tally would then
+ * miss the swept connections, and count others twice. */
+static void resume_at(struct worker *worker, uint64_t id) {
+    struct list *head = &worker->connections;
+    if (list_is_empty(head) || LIST_ENTRY(head->next, struct connection, link)->id == id) {
+        return;
+    }
+    for (struct list *link = head->previous; link != head; link = link->previous) {
+        if (LIST_ENTRY(link, struct connection, link)->id == id) {
+            list_remove(head);
+            list_insert_before(link, head);
+            return;
+        }
+    }
+}
+
 /* Moves each connection that it has counted to the end of the list, as the housekeeping's sweep
  * does. So the cursor needs no pointer to a connection that may close. True: some are left. */
 static bool step_connections(struct tally *tally, struct worker *worker,
                              struct tally_cursor *cursor) {
+    if (cursor->connections > 0 && cursor->connections < worker->connections_count) {
+        resume_at(worker, cursor->next_id);
+    }
     for (uint32_t i = 0; cursor->connections < worker->connections_count; i++) {
         if (i == TALLY_STEP_CONNECTIONS_MAX) {
+            cursor->next_id = LIST_ENTRY(worker->connections.next, struct connection, link)->id;
             return true;
         }
         struct list *link = list_pop_front(&worker->connections);
         list_push_back(&worker->connections, link);
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
-        client_groups_add_connection(&tally->clients, connection);
         if (!connection->is_away) { /* Otherwise another worker is using its buffers. */
             add_connection(tally, connection);
+            client_groups_measure(connection);
+        }
+        if (cursor->groups_clients) {
+            client_groups_add_connection(&tally->clients, connection);
         }
         cursor->connections++;
     }
@@ -448,4 +472,5 @@ void tally_settle(struct tally *tally) {
     settle_rows(&tally->errors, sizeof(struct error_statistics), compare_errors, join_errors);
     settle_rows(&tally->databases, sizeof(struct tally_database), compare_databases,
                 join_databases);
+    client_groups_settle(&tally->clients);
 }

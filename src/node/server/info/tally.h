@@ -119,7 +119,7 @@ struct tally {
     struct buffer databases; /* of struct tally_database, those with keys; likewise */
     struct forward_tally forwarding;
 
-    struct client_groups clients;            /* only in a survey */
+    struct client_groups clients;            /* only in a survey that asks for them */
     struct tally_slots groups[TALLY_GROUPS]; /* only in a survey of a cluster's node */
 
     /* These need a stop. A survey leaves them 0. */
@@ -133,9 +133,11 @@ void tally_free(struct tally *tally);
 /* Tallies the whole node. parts: enum tally_part. Under a stop. */
 void tally_take(struct tally *tally, struct server *server, unsigned parts);
 
-/* Where a worker's tally goes on. It begins zeroed. */
+/* Where a worker's tally goes on. Its positions begin at zero. */
 struct tally_cursor {
+    bool groups_clients; /* the tally is to fill `clients` */
     uint32_t connections;
+    uint64_t next_id; /* of the connection with which the next step begins */
     uint32_t database;
     uint32_t slot;
     uint32_t grouped_slots;
@@ -144,7 +146,7 @@ struct tally_cursor {
  * True: more steps are needed. */
 bool tally_step(struct tally *tally, struct worker *worker, struct tally_cursor *cursor);
 void tally_merge(struct tally *tally, const struct tally *other);
-/* Joins the rows that several workers have for one error or database. */
+/* Joins the rows that several workers have for one error or database, and limits the clients. */
 void tally_settle(struct tally *tally);
 
 /* Adds one worker's statistics of a command. sum->durations_ns must point to a histogram. */

@@ -36,6 +36,7 @@ struct page {
     struct page_changes changes;
     struct page_names names;
     struct page_traffic traffic;
+    int64_t clients_wanted_until_ms; /* monotonic clock */
     struct page_letters letters;
     uint32_t offers_left;   /* of the letters */
     uint32_t offers_tried;  /* chooses the next node for an offer */
@@ -115,6 +116,19 @@ static struct page_viewer viewer_of(const struct page *page, const struct user *
         .traffic = &page->traffic,
         .names = &page->names,
     };
+}
+
+/* Writes this node's report. If the viewer may see the clients, the next surveys group them. */
+static void report_node(struct page *page, const struct page_viewer *viewer, uint32_t samples,
+                        struct buffer *out) {
+    if (page_viewer_may(viewer, "client|list")) {
+        page->clients_wanted_until_ms = clock_monotonic_us() / US_PER_MS + PAGE_CLIENTS_WANTED_MS;
+    }
+    page_report_node(viewer, page->history, samples, out);
+}
+
+bool page_wants_clients(const struct page *page) {
+    return clock_monotonic_us() / US_PER_MS < page->clients_wanted_until_ms;
 }
 
 static void gathering_end(struct gathering *gathering) {
@@ -220,7 +234,7 @@ void page_serve_data(struct web_request *request) {
         return;
     }
     struct gathering *gathering = gathering_new(page, request, PAGE_QUESTION);
-    page_report_node(&viewer, page->history, samples, &gathering->reports);
+    report_node(page, &viewer, samples, &gathering->reports);
     if (page->survey->map != NULL) {
         page_report_cluster(&viewer, renew_letters(page), &gathering->reports);
     }
@@ -240,7 +254,7 @@ void page_serve_memory(struct web_request *request) {
 /* ---- messages of other nodes ---- */
 
 /* Sends this node's report, with the parts that the user of the question may see. */
-static void answer_question(const struct page *page, const struct raft_id *source,
+static void answer_question(struct page *page, const struct raft_id *source,
                             const struct page_message *message) {
     const struct page_question *question = &message->question;
     if (startup_logins_are_provisional(&page->server->node)) {
@@ -260,7 +274,7 @@ static void answer_question(const struct page *page, const struct raft_id *sourc
     if (message->kind == PAGE_MEMORY_QUESTION) {
         page_report_memory(&viewer, &report);
     } else {
-        page_report_node(&viewer, page->history, question->samples, &report);
+        report_node(page, &viewer, question->samples, &report);
     }
     send_message(page, source,
                  &(struct page_message){.kind = PAGE_ANSWER,

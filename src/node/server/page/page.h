@@ -28,6 +28,8 @@
 #define PAGE_RESPONSE_SAMPLES_MAX 30000
 /* Messages of other nodes that wait for the listener's thread. More are dropped. */
 #define PAGE_INBOX_BYTES_MAX ((size_t)32 * 1024 * 1024)
+/* Surveys group the clients for this long after a request of a user who may see them. */
+#define PAGE_CLIENTS_WANTED_MS 60000
 /* Flushes and option changes that wait for the listener's thread. More are dropped. */
 #define PAGE_QUEUED_CHANGES_MAX 4096
 
@@ -39,6 +41,8 @@ struct page *page_new(struct server *server, struct loop *loop);
 /* Answers the requests that still wait. */
 void page_free(struct page *page);
 
+/* Whether the next survey must group the clients, because a user is looking at them. */
+bool page_wants_clients(const struct page *page);
 /* Call it when a survey has ended. The survey must stay valid until the next call. */
 void page_take_survey(struct page *page, const struct survey *survey);
 

@@ -282,6 +282,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
         write_changes(viewer, samples, out);
         page_traffic_write(viewer->traffic, viewer->server->node.commands, out);
         if (page_viewer_may(viewer, "client|list")) {
+            json_bool(out, "are_clients_pending", !survey->has_clients);
             write_clients(&survey->tally.clients, out);
         }
     }

@@ -118,7 +118,7 @@ static uint64_t begin_survey(struct web *web) {
     web->survey_began_ms = now_ms;
     web->is_survey_due = false;
     exchanges_survey_begins(web->exchanges);
-    surveyor_begin(web->surveyor);
+    surveyor_begin(web->surveyor, page_wants_clients(web->page));
     return 0;
 }
 

@@ -11,8 +11,8 @@
  *  2. Arguments point into `input` (or into blocks); `input` does not move while a request is
  *     running.
  *  3. While is_away, home touches only: link, transport, is_away, is_mute, closes, deferred,
- *     has_missed_push, and the subscriptions, which nobody else changes. Under a stop of all
- *     workers nobody has it, and all of it may be touched.
+ *     has_missed_push, and what nobody else changes: the subscriptions, and a direct client's rate,
+ *     user and names. Under a stop of all workers nobody has it, and all of it may be touched.
  *  4. A connection is freed by home only, when it is at home.
  *
  * connection.c holds its life and its watch, connection_input.c reading and parsing,

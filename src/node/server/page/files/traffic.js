@@ -102,6 +102,9 @@ function gap(members, field) {
     if (reports.length === 0) {
         return remark("No node reports metrics.");
     }
+    if (field === "clients" && reports.some((report) => report.are_clients_pending)) {
+        return remark("Collecting the clients…");
+    }
     if (denied > 0) {
         return denied + old === reports.length ? forbidden("CLIENT LIST")
             : remark(`Not included: ${format.several(denied, "node")} on which your user may not run CLIENT LIST.`);

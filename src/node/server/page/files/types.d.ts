@@ -39,6 +39,8 @@ interface NodeReport {
     errors?: ErrorCounts[];
     /** Needs the permission for CLIENT LIST. */
     clients?: ClientGroup[];
+    /** A node groups its clients only while somebody looks, so its first report lacks them. */
+    are_clients_pending?: boolean;
 }
 
 /** Of an error code or a command. Rates are moving averages. */
