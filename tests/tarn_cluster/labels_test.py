@@ -53,6 +53,7 @@ class Rules(unittest.TestCase):
         self.assertEqual(names("10.0.0.1:7000: (::1:7001, [::1]:7001, 10.0.0.3:7002) on 10.0.0.1:7000."),
                          "one:6379: (two:6379, two:6379, 10.0.0.3:7002) on one:6379.")
         for text in ("110.0.0.1:7000 10.0.0.1:70001 lock:10.0.0.1:7000 10.0.0.1:7000:x",
+                     '    last ran 12:00; sample keys: "load:{10.0.0.1:7000}", "10.0.0.1:7000"',
                      "run: utils/tarn-cluster remove 10.0.0.1:7000 --node 10.0.0.1:7000"):
             self.assertEqual(names(text), text)
         nodes[C].address, nodes[C].name = nodes[A].address, "three:6379"

@@ -15,8 +15,8 @@ from .node import Node
 
 # An IPv4 or IPv6 address or a host name, with a port. Some texts of the server put an IPv6 address in brackets.
 ADDRESS = re.compile(r"(?<![\w.:/-])(?:\[[\da-fA-F:.]+\]|[\w.:-]+):\d+(?![\w-]|[.:]\w)")
-# The beginning of a command from suggest(). It extends to the end of its line.
-COMMAND = re.compile(r"tarn-cluster (?=.* --node )|redis-cli ")
+# The rest of a line stays as it is from here on: a command from suggest(), or the keys of a script.
+VERBATIM = re.compile(r"tarn-cluster (?=.* --node )|redis-cli |; sample keys: ")
 
 
 def _rows(node: Node) -> Dict[str, Dict[str, str]]:
@@ -76,9 +76,9 @@ class Names:
         return self._labels.get(match[0].replace("[", "").replace("]", ""), match[0])
 
     def __call__(self, text: str) -> str:
-        """Returns the text with names, except in suggested commands."""
+        """Returns the text with names, except in suggested commands and in keys."""
         lines = []
         for line in text.split("\n"):
-            end = command.start() if (command := COMMAND.search(line)) else len(line)
+            end = verbatim.start() if (verbatim := VERBATIM.search(line)) else len(line)
             lines.append(ADDRESS.sub(self._label, line[:end]) + line[end:])
         return "\n".join(lines)
