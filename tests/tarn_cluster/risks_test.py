@@ -3,17 +3,17 @@
 import hashlib
 import itertools
 import unittest
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Dict, List
 from unittest import mock
 
 from capacity_test import MIB, cluster_of, described
 from compat.cluster import wait_until
+from tarn_cluster.cluster import read_info
 from tarn_cluster.link import Access, Link, NodeError, PasswordError
 from tarn_cluster.node import Node
 from tarn_cluster.option_risks import option_risks
 from tarn_cluster.quorums import option_warnings
-from tarn_cluster.settings import read_node_settings
 from tarn_cluster.user_risks import login_changes, login_of
 from undo_test import IN_CLUSTER, Tools
 
@@ -22,9 +22,9 @@ LARGE_REQUEST = ("CLUSTER", "SLOT-STATS", "SLOTSRANGE", "0", "16383")
 
 
 def read_much(node: Node, link: Link) -> None:
-    """Reads a node's settings after a large reply on the same connection."""
+    """Reads a node's INFO after a large reply on the same connection."""
     link.ask(*LARGE_REQUEST)
-    read_node_settings(node, link)
+    read_info(node, link)
 
 
 def risks(options: Dict[str, str], **info: object) -> str:
@@ -134,12 +134,17 @@ class Servers(Tools):
         self.assertIn("Did you mean 20%", self.tool("config", "set", "maxmemory-clients", 20, "--yes"))
         with closing(Link(node.address, Access())) as small:
             self.assertEqual(small.ask("SET", "a", 1), b"OK")
-        self.tool("backup", f"{self.folder}/backup")
 
-        # This reply exceeds the limit, as a connection of `config` can when many clients compete for it.
-        with closing(Link(node.address, Access())) as plain:
-            self.assertRaises(NodeError, plain.ask, *LARGE_REQUEST)
-        with mock.patch("tarn_cluster.settings.read_node_settings", read_much):
+        def is_evicted() -> bool:
+            """This reply exceeds the limit, as any reply can when many clients compete for it."""
+            with closing(Link(node.address, Access())) as plain, suppress(NodeError):
+                plain.ask(*LARGE_REQUEST)
+                return False
+            return True
+        wait_until("the worker enforces the new limit", is_evicted)
+        with mock.patch("tarn_cluster.cluster.read_info", read_much):
+            self.tool("backup", f"{self.folder}/backup")
+            self.assertNotIn("does not answer", self.tool("status"))
             self.assertIn("all nodes: 20\n", self.tool("config", "set", "maxmemory-clients", "20%", "--yes"))
         node.close()    # It may have been evicted meanwhile.
         self.assertEqual(node.ask("CONFIG", "GET", "maxmemory-clients")[1], b"20%")

@@ -62,7 +62,7 @@ def first_available(nodes: Sequence[Address], login: Login, encryption: Optional
     """Logs in to the first node that serves requests, or else to the last one. A wrong password is an error at once."""
     for node, following in zip(nodes, nodes[1:]):
         try:
-            access = find_access(node, login, encryption)
+            access = find_access(node, login, encryption, refuses_eviction=True)
             with closing(Link(node, access)) as link:
                 link.ask("PING")    # The login also accepts a node that is loading.
             return node, access
@@ -70,7 +70,7 @@ def first_available(nodes: Sequence[Address], login: Login, encryption: Optional
             raise
         except NodeError as error:
             print(f"Warning: {str(error).rstrip('.')}. Trying {following}.", file=sys.stderr)
-    return nodes[-1], find_access(nodes[-1], login, encryption)
+    return nodes[-1], find_access(nodes[-1], login, encryption, refuses_eviction=True)
 
 
 class BackupSession:

@@ -98,15 +98,15 @@ def load_tls(args: argparse.Namespace) -> tls.Tls:
 
 
 def find_access(address: Address, login: Login, encryption: Optional[tls.Tls], *variables: str,
-                keeps_password: bool = False, is_optional: bool = False) -> Access:
+                keeps_password: bool = False, is_optional: bool = False, refuses_eviction: bool = False) -> Access:
     """Logs in with the password of a URL, or else that in the first of `variables` that is set; by default these are
     PASSWORD_VARIABLES. On a terminal, the user is asked if that fails and the first variable is not set. With
     `keeps_password`, a password that this server does not need is kept for other servers. With `is_optional`, only a
     rejected login is an error: the server may hang, or reject PING."""
     variables = variables or PASSWORD_VARIABLES
     variable = "" if login.password else next((name for name in variables if os.environ.get(name)), "")
+    given = Access(login.user, login.password or os.environ.get(variable, ""), encryption, variable, refuses_eviction)
     try:
-        given = Access(login.user, login.password or os.environ.get(variable, ""), encryption, variable)
         accepted = _log_in(address, given, is_optional)
         return given if keeps_password else accepted
     except PasswordError as error:
@@ -115,7 +115,7 @@ def find_access(address: Address, login: Login, encryption: Optional[tls.Tls], *
         if variable == variables[0] or not sys.stdin.isatty():
             advice = f"The password was read from {variable}" if variable else f"Set {variables[0]} to the password"
             raise PasswordError(f"{str(error).rstrip('.')}. {advice}") from None
-    return _log_in(address, Access(login.user, getpass.getpass(f"Password for {address}: "), encryption), is_optional)
+    return _log_in(address, given._replace(password=getpass.getpass(f"Password for {address}: "), variable=""), is_optional)
 
 
 def _log_in(address: Address, access: Access, is_optional: bool = False) -> Access:

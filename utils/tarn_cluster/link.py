@@ -247,7 +247,7 @@ class Link:
             self.close()
             if not any(text in str(error) for text in NO_PASSWORD_TEXTS):
                 raise PasswordError(f"{self.address}: {error}") from None
-            self.access = Access(tls=self.access.tls)
+            self.access = Access(tls=self.access.tls, refuses_eviction=self.access.refuses_eviction)
         except (redis.RedisError, OSError) as error:
             self.close()
             if str(error) != MAXCLIENTS_TEXT or self._is_reserved or not is_new:

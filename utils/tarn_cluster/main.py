@@ -283,7 +283,8 @@ def main(words: Optional[Sequence[str]] = None) -> int:
         if args.verb == "backup":
             args.node, access = backup_session.first_available([args.node, *args.fallback_node], login, encryption)
         else:
-            access = find_access(args.node, login, encryption,
+            # A low maxmemory-clients must not disconnect the commands that find and correct it.
+            access = find_access(args.node, login, encryption, refuses_eviction=is_about_settings or args.verb in ("check", "status"),
                                  keeps_password=args.verb in ("recover", "report"), is_optional=args.verb == "report")
         _use_main_ports(args, access)
         if args.verb == "report":

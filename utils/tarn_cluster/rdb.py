@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import IO, Callable, NamedTuple, Optional
 
 from .cancellation import Stopped, on_stop
-from .link import Access, Address, NodeError, Word, open_socket
+from .link import NO_EVICT, Access, Address, NodeError, Word, open_socket
 from .wire import encode
 
 MAGICS = (b"REDIS", b"VALKEY")
@@ -73,6 +73,9 @@ def fetch(address: Address, access: Access, file: IO[bytes], count: Callable[[in
             connection.settimeout(SILENCE_SECONDS_MAX)
             if access.password:
                 _order(connection, stream, "AUTH", access.user or "default", access.password)
+            if access.refuses_eviction:
+                connection.sendall(encode(*NO_EVICT))
+                _line(stream)       # The login may lack this command.
             _order(connection, stream, "REPLCONF", "capa", "eof", *("capa", "tarn-stale") * allows_stale)
             _order(connection, stream, "REPLCONF", "rdb-only", 1)
             connection.sendall(encode("SYNC"))

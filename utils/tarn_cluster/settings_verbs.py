@@ -38,8 +38,7 @@ class SettingsRun:
     def __init__(self, args: argparse.Namespace, console: Console, access: Access) -> None:
         self.args = args
         self.console = console
-        # A low maxmemory-clients must not disconnect the command that corrects it.
-        self.cluster = read_settings(read_servers(args.node, access._replace(refuses_eviction=True), counts_slots=False))
+        self.cluster = read_settings(read_servers(args.node, access, counts_slots=False))
         self.nodes = sorted(self.cluster.nodes.values(), key=lambda node: node.address)
         self.overrides = Overrides(self.cluster)
         self._changes_login = False
