@@ -1,5 +1,6 @@
 """Edits of the config file and the ACL file survive rewrites, take effect later, and are reported until then."""
 
+import fcntl
 import hashlib
 import signal
 from contextlib import closing
@@ -146,6 +147,20 @@ class Options(Single):
         self.assertEqual([option(node, name) for name in ("timeout", "hz", "slowlog-max-len")], ["2", "12", "6"])
         self.assertEqual(node.ask("ACL", "USERS"), [b"ann", b"bob", b"default", b"eve"])
 
+    def test_commands_do_not_wait_for_a_hung_disk(self) -> None:
+        acl_file = self.write_file("users.acl")
+        node = self.server(f"aclfile {acl_file}")
+        self.addCleanup(signal.signal, signal.SIGIO, signal.signal(signal.SIGIO, signal.SIG_IGN))
+        for path, line in (file_of(node), "timeout 200"), (acl_file, "user ann on"):
+            edit(path, "", line)
+            with path.open("r+b") as file:
+                fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)      # This blocks the server's open().
+                for command in "CONFIG SET hz 11", "ACL SETUSER bob", "ACL DELUSER bob", "REPLICAOF NO ONE":
+                    node.ask(*command.split())
+                self.assertRaisesRegex(NodeError, "the disk does not respond", pending, node)
+            node.ask("CONFIG", "REWRITE")
+        self.assertEqual(pending(node), ["option timeout reload", "user ann acl-load"])
+
 
 class Users(Single):
     """Each test is named after what it proves."""
@@ -199,9 +214,30 @@ class Users(Single):
         self.assertRaises(NodeError, node.ask, "ACL", "SAVE")
         self.assertIn("+gte", path.read_text(encoding="utf-8"))
         path.unlink()
+        path.symlink_to(path)       # Even root cannot read this.
+        self.assertRaises(NodeError, node.ask, "ACL", "SAVE")
+        self.assertIn("invalid or unreadable. Fix or delete it. Too many levels", node.log())
+        path.unlink()
+        self.assertEqual(pending(node), [f"file {path} invalid"])
         node.ask("ACL", "SAVE")
         node.start()
         self.expect_users(node)
+
+    def test_a_revocation_survives_while_the_config_file_is_missing(self) -> None:
+        for returns in True, False:
+            node = self.server(*self.LINES)
+            node.ask("ACL", "SETUSER", "ann", "resetpass", ">new")
+            edit(file_of(node), "user bob on >old +acl\n", "")
+            edit(file_of(node), "cat on >old", "cat on >new")
+            self.assertEqual(pending(node), ["user bob reload", "user cat reload"])
+            moved = file_of(node).rename(Path(self.folder, "moved"))
+            self.assertIn(f"file {file_of(node)} invalid", pending(node))
+            if returns:
+                moved.rename(file_of(node))
+            node.ask("CONFIG", "REWRITE")
+            node.start()
+            self.assertEqual([accepted(node, name, "old", "new") for name in ("ann", "bob", "cat", "dan")],
+                             [["new"], [], ["new"], ["old"]])
 
     def test_a_pending_acl_file_gets_no_user_lines_beside_it(self) -> None:
         node = self.server(ADMIN)

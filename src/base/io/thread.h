@@ -69,7 +69,8 @@ enum thread_trait {
         "raft-writer; a stop of the workers, only when the node gives up its lease")               \
     ROW(WORKER, "worker", THREAD_NUMBERED | THREAD_KEEPS_MASK | THREAD_URGENT,                     \
         "its connections; a store, while it has the lock; the whole node, in a stop",              \
-        "web, log-writer, log-syncer, cold threads, other workers (1), import (2), undo (3)")      \
+        "web, log-writer, log-syncer, cold threads, background (for the config files), "           \
+        "other workers (1), import (2), undo (3)")                                                 \
     ROW(WEB, "web", THREAD_APART,                                                                  \
         "the HTTP listeners and connections, the figures of metrics and of the page",              \
         "nobody")                                                                                  \

@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/config/config_overrides.h"
+#include "node/config/config_reader.h"
 #include "node/config/parts.h"
 
 #include <stdlib.h>
@@ -69,6 +70,7 @@ struct config *config_new_as(const struct config *config, struct options *option
 }
 
 void config_free(struct config *config) {
+    config_reader_free(config->reader);
     for (size_t i = 0; i < config->count; i++) {
         option_clear(config->entries[i].row, config->entries[i].place);
         buffer_free(&config->entries[i].source_text);

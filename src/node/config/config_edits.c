@@ -5,8 +5,13 @@
 
 #include "base/hash/crc64.h"
 #include "node/config/config_entries.h"
+#include "node/config/config_reader.h"
 
+#include <errno.h>
 #include <unistd.h>
+
+/* How long a command that does not write the files waits for them. */
+#define LOOK_WAIT_MS 1000
 
 /* Returns the digest of an option's value at PLACE. */
 static uint64_t value_digest(const struct option *row, const void *place) {
@@ -55,13 +60,6 @@ static void take_latest(struct config *config, const struct config *fresh) {
     }
 }
 
-/* Records the `user` lines of FRESH, unless the server takes its users from an ACL file. */
-static void take_user_lines(struct config *config, const struct config *fresh) {
-    if (config->options->server.aclfile[0] == '\0') {
-        user_edits_see(config, span_of_string(fresh->options->server.user));
-    }
-}
-
 void config_edits_loaded(struct config *config, const struct config *fresh) {
     take_latest(config, fresh);
     for (size_t i = 0; i < config->count; i++) {
@@ -78,48 +76,64 @@ void config_edits_loaded(struct config *config, const struct config *fresh) {
     }
 }
 
-/* Loads the sources again, skipping invalid lines. Returns NULL if there is no file to read. */
-static struct config *load_leniently(const struct config *config) {
-    if (config->file[0] == '\0' || config->has_read_pipe || access(config->file, R_OK) != 0) {
-        return NULL;
+/* Records what the config file and its includes contain now. FRESH is NULL if the file cannot be
+ * read. Its edits then stay pending, because it may return. */
+static void see_config(struct config *config, const struct config *fresh) {
+    if (fresh == NULL) {
+        config->edits.is_invalid = true;
+        file_stamps_free(&config->stamps);
+        return;
     }
-    struct config *fresh = config_sources_new(config);
-    struct buffer ignored = BUFFER_EMPTY;
-    fresh->rejects_pipes = true;
-    fresh->skips_errors = true;
-    if (config_load(fresh, &ignored, &ignored) == CONFIG_REQUEST_FAIL) {
-        config_sources_free(fresh);
-        fresh = NULL;
+    take_latest(config, fresh);
+    if (config->options->server.aclfile[0] == '\0') {
+        user_edits_see(config, span_of_string(fresh->options->server.user));
     }
-    buffer_free(&ignored);
-    return fresh;
 }
 
-void config_edits_look(struct config *config) {
-    if (config->file[0] == '\0' || config->has_read_pipe ||
-        file_stamps_are_current(&config->stamps)) {
+/* Looks for new edits. Returns false if the disk has not responded within WAIT_MS. */
+static bool look(struct config *config, uint64_t wait_ms) {
+    if (config->reader == NULL) {
+        config->reader = config_reader_new(config);
+    }
+    const struct config_reading *reading = config_reader_read(config->reader, wait_ms);
+    if (reading == NULL) {
+        return false;
+    }
+    if (reading->has_config) {
+        see_config(config, reading->fresh);
+    }
+    if (reading->has_users) {
+        user_edits_see_file(config, reading);
+    }
+    config_reader_release(config->reader);
+    return true;
+}
+
+bool config_edits_look(struct config *config) {
+    return look(config, LOOK_WAIT_MS);
+}
+
+void config_edits_await(struct config *config) {
+    look(config, UINT64_MAX);
+}
+
+void config_edits_prepare_rewrite(struct config *config) {
+    config_edits_await(config);
+    if (!config->edits.is_invalid || access(config->file, F_OK) == 0 || errno != ENOENT) {
         return;
     }
-    struct config *fresh = load_leniently(config);
-    if (fresh != NULL) {
-        take_latest(config, fresh);
-        take_user_lines(config, fresh);
-        config_sources_free(fresh);
-        return;
-    }
-    /* A lost file has no edits to keep: CONFIG REWRITE creates it from the running values. */
+    /* A lost file has no lines to keep. CONFIG REWRITE creates it from the running values. */
     for (size_t i = 0; i < config->count; i++) {
         config->entries[i].edit.latest = config->entries[i].edit.known;
     }
-    if (config->options->server.aclfile[0] == '\0') {
-        user_edits_reset(&config->edits.users, span_of_string(""));
+    config->edits.has_aclfile = config->options->server.aclfile[0] != '\0';
+    if (!config->edits.has_aclfile) {
+        user_edits_written(&config->edits.users, span_of_string(""));
     }
-    config->edits.is_invalid = true;
-    file_stamps_free(&config->stamps);
 }
 
 void config_edits_written(struct config *config) {
-    struct config *fresh = load_leniently(config);
+    struct config *fresh = config_load_leniently(config);
     if (fresh == NULL) {
         return;
     }
@@ -175,9 +189,11 @@ static bool is_pending(const struct config_entry *entry) {
            (is_new || needs_restart(entry));
 }
 
-void config_edits_list(struct config *config, const struct users *own, config_edit_found found,
+bool config_edits_list(struct config *config, const struct users *own, config_edit_found found,
                        void *context) {
-    config_edits_look(config);
+    if (!config_edits_look(config)) {
+        return false;
+    }
     if (config->edits.is_invalid) {
         found(context, &(struct pending_edit){"file", config->file, "invalid"});
     }
@@ -192,4 +208,5 @@ void config_edits_list(struct config *config, const struct users *own, config_ed
         found(context, &(struct pending_edit){"option", "rename-command", "restart"});
     }
     user_edits_list(config, own, found, context);
+    return true;
 }

@@ -7,6 +7,8 @@
  *  3. A change that is undone before the next rewrite supersedes nothing, because tools set options
  *     temporarily.
  *  4. Users are merged one by one: config_user_edits.h.
+ *  5. A command that does not write the files gives up on a hung disk (config_reader.h). It then
+ *     supersedes only the edits that the server has already seen.
  *
  * A configuration that was read from a pipe cannot be read again, and has no pending edits.
  *
@@ -30,8 +32,9 @@ struct pending_edit {
 
 typedef void (*config_edit_found)(void *context, const struct pending_edit *edit);
 /* Calls FOUND for each edit that will change the running server, and for each file that would
- * prevent a restart. OWN are the node's users without the cluster's overrides. */
-void config_edits_list(struct config *config, const struct users *own, config_edit_found found,
+ * prevent a restart. OWN are the node's users without the cluster's overrides. Returns false,
+ * without calling FOUND, if the disk does not respond. */
+bool config_edits_list(struct config *config, const struct users *own, config_edit_found found,
                        void *context);
 
 #endif

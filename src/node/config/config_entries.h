@@ -75,6 +75,7 @@ struct config {
     bool has_default_line;     /* the main file, not an included one, has a `user default` line */
     struct file_stamps stamps; /* of the config file and its includes */
     struct config_edits edits;
+    struct config_reader *reader; /* NULL until the first look for edits */
 };
 
 #define CONFIG_TABLE_COUNT 8
@@ -127,8 +128,13 @@ static inline bool config_entry_is_edited(const struct config_entry *entry) {
 /* Records that the server has applied the sources as FRESH has loaded them. At startup, FRESH is
  * CONFIG. Edits that need a restart stay pending. */
 void config_edits_loaded(struct config *config, const struct config *fresh);
-/* Looks for new edits in the config file and its includes. */
-void config_edits_look(struct config *config);
+/* Looks for new edits in the config file, its includes and the ACL file. Returns false if the disk
+ * does not respond soon. */
+bool config_edits_look(struct config *config);
+/* The same without a time limit, for a command that is about to write a file. */
+void config_edits_await(struct config *config);
+/* As config_edits_await(), but also forgets the lines of a config file that no longer exists. */
+void config_edits_prepare_rewrite(struct config *config);
 /* Records that the option was set at run time, after config_edits_look(). BEFORE is the place of
  * its previous value, or NULL if the change cannot be undone or has changed nothing. */
 void config_edits_note_set(struct config_entry *entry, const void *before);

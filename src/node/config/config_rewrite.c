@@ -349,8 +349,7 @@ bool config_rewrite(struct config *config, struct buffer *error) {
     bool exists = reason == 0 && stat(config->file, &properties) == 0;
     if (reason == 0 || reason == ENOENT) {
         struct buffer text = BUFFER_EMPTY;
-        file_stamps_free(&config->stamps); /* Losing an edit is worse than reading needlessly. */
-        config_edits_look(config);
+        config_edits_prepare_rewrite(config);
         rewrite_text(config, buffer_span(&old), &text);
         const mode_t mode = exists ? properties.st_mode & 07777 : NEW_FILE_MODE;
         reason = file_replace(config->file, buffer_span(&text),

@@ -1,9 +1,10 @@
 #include "node/config/config_user_edits.h"
 
-#include "base/io/files.h"
 #include "base/memory.h"
 #include "node/config/config_loading.h"
 #include "node/config/config_users.h"
+
+#include <errno.h>
 
 /* Removes the named user from a table of edits, if it is there. */
 static void forget(struct users *users, struct span name) {
@@ -84,21 +85,16 @@ void user_edits_see(struct config *config, struct span text) {
     users_free(&now);
 }
 
-void user_edits_look(struct config *config) {
+void user_edits_see_file(struct config *config, const struct config_reading *reading) {
     struct user_edits *edits = &config->edits.users;
-    const char *path = config->options->server.aclfile;
-    config_edits_look(config);
-    if (path[0] == '\0' || file_stamps_are_current(&edits->stamps)) {
-        return;
-    }
-    file_stamps_free(&edits->stamps);
-    file_stamps_add(&edits->stamps, path);
+    file_stamps_copy(&edits->stamps, &reading->users_stamps);
     buffer_clear(&edits->error);
-    struct buffer text = BUFFER_EMPTY;
-    if (!config_is_pipe(path) && file_read_whole(path, USERS_FILE_BYTES_MAX, &text) == FILE_DONE) {
-        user_edits_see(config, buffer_span(&text));
+    edits->is_missing = reading->users_error == ENOENT;
+    if (reading->users_error == 0) {
+        user_edits_see(config, buffer_span(&reading->users_text));
+    } else {
+        buffer_append_string(&edits->error, strerror(reading->users_error));
     }
-    buffer_free(&text);
 }
 
 /* ---- changes at run time ---- */
@@ -108,7 +104,7 @@ void user_edits_note_rules(struct config *config, struct span name, const struct
     struct user_edits *edits = &config->edits.users;
     const struct rule_setting setting = config_rule_setting(config);
     struct rule_error error;
-    user_edits_look(config);
+    config_edits_look(config);
     forget(&edits->deleted, name);
     struct user *edited = users_find(&edits->changed, name);
     if (edited == NULL || user_apply(edited, &setting, rules, count, &error)) {
@@ -126,12 +122,12 @@ void user_edits_note_rules(struct config *config, struct span name, const struct
 }
 
 void user_edits_note_deletion(struct config *config, struct span name) {
-    user_edits_look(config);
+    config_edits_look(config);
     forget(&config->edits.users.changed, name);
 }
 
 void user_edits_note_requirepass(struct config *config) {
-    user_edits_look(config);
+    config_edits_look(config);
     struct user *edited =
         users_find(&config->edits.users.changed, span_of_string(USER_DEFAULT_NAME));
     if (edited != NULL) {
@@ -154,6 +150,9 @@ bool user_edits_apply(const struct config *config, struct users *users) {
 
 void user_edits_copy_unchanged(const struct config *config, struct users *users) {
     const struct users *changed = &config->edits.users.changed;
+    if (changed->count == 0) {
+        return;
+    }
     struct users latest;
     user_edits_read_latest(config, &latest);
     for (size_t i = 0; i < changed->count; i++) {
@@ -185,7 +184,6 @@ void user_edits_list(struct config *config, const struct users *own, config_edit
     const char *state = path[0] != '\0'             ? "acl-load"
                         : config->edits.has_aclfile ? "restart"
                                                     : "reload";
-    user_edits_look(config);
     if (edits->error.length != 0) {
         found(context, &(struct pending_edit){"file", path, "invalid"});
     }

@@ -10,7 +10,7 @@
 #define TARN_CONFIG_CONFIG_USER_EDITS_H
 
 #include "node/config/config_edits.h"
-#include "node/config/file_stamps.h"
+#include "node/config/config_reader.h"
 
 /* ---- for commands ---- */
 
@@ -30,6 +30,7 @@ struct user_edits {
     struct users deleted;      /* only the names count; has no default_user */
     struct file_stamps stamps; /* of the ACL file */
     struct buffer error;       /* why the ACL file cannot be loaded, or empty */
+    bool is_missing;           /* the reason is that the ACL file does not exist */
 };
 
 /* Forgets all edits, because the server has loaded the users in TEXT. */
@@ -42,8 +43,8 @@ void user_edits_free(struct user_edits *edits);
 void user_edits_read_latest(const struct config *config, struct users *users);
 /* Records the differences between the users in TEXT and those seen last as edits. */
 void user_edits_see(struct config *config, struct span text);
-/* Looks for new edits in the config file and the ACL file. */
-void user_edits_look(struct config *config);
+/* The same for a new reading of the ACL file. */
+void user_edits_see_file(struct config *config, const struct config_reading *reading);
 /* Applies the edits to USERS, which are about to be saved. Returns whether there were any. */
 bool user_edits_apply(const struct config *config, struct users *users);
 /* Adds the edited users that no command has changed since their edit to the empty table USERS. */

@@ -323,9 +323,10 @@ bool config_users_save(struct config *config, struct users *users, struct buffer
     struct user_edits *edits = &config->edits.users;
     const char *path = config->options->server.aclfile;
     file_stamps_free(&edits->stamps);
-    user_edits_look(config);
-    if (edits->error.length != 0) {
-        buffer_append_string(error, "the file was edited and is invalid. Fix or delete it. ");
+    config_edits_await(config);
+    if (edits->error.length != 0 && !edits->is_missing) {
+        buffer_append_string(error,
+                             "the file has become invalid or unreadable. Fix or delete it. ");
         buffer_append_span(error, buffer_span(&edits->error));
         return false;
     }
@@ -369,14 +370,14 @@ static void leave_password_to_requirepass(const struct config *config, struct us
 
 bool config_users_adopt(struct config *config, struct users *users) {
     struct server_options *options = &config->options->server;
+    file_stamps_free(&config->stamps); /* Coarse or cached timestamps must not hide an edit now. */
     if (options->aclfile[0] != '\0') {
         return false;
     }
     if (users->default_user->has_no_password) {
         options->requirepass[0] = '\0';
     }
-    file_stamps_free(&config->stamps);
-    config_edits_look(config);
+    config_edits_prepare_rewrite(config);
     struct users saved;
     user_edits_read_latest(config, &saved);
     bool has_edits = follow_requirepass(config, users->default_user, saved.default_user);

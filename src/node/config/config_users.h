@@ -39,7 +39,8 @@ bool config_users_activate(struct config *config, struct users *users, struct bu
 bool config_users_scan(const struct config *config, struct users *users);
 
 /* ACL SAVE: applies the pending edits to USERS, and replaces the file of `aclfile` with them in one
- * step. Returns false with the cause in ERROR, also if an edit has made the file invalid. */
+ * step. Returns false with the cause in ERROR, also if an edit has made the file invalid or
+ * unreadable. */
 bool config_users_save(struct config *config, struct users *users, struct buffer *error);
 
 /* Before CONFIG REWRITE: applies the pending edits to USERS, and sets the options so that they

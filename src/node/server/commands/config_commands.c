@@ -199,9 +199,13 @@ static void pending_command(struct session *session) {
     struct listing listing = {.session = session};
     struct users own;
     user_overrides_copy_own(server, &own);
-    config_edits_list(server->config, &own, edit_found, &listing);
+    if (config_edits_list(server->config, &own, edit_found, &listing)) {
+        reply_array_at(session->reply, mark, listing.count);
+    } else {
+        reply_error(session->reply,
+                    "ERR Cannot read the configuration files: the disk does not respond");
+    }
     users_free(&own);
-    reply_array_at(session->reply, mark, listing.count);
 }
 
 /* Resets the worker's statistics for CONFIG RESETSTAT. */
