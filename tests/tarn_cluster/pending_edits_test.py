@@ -147,6 +147,16 @@ class Options(Single):
         self.assertEqual([option(node, name) for name in ("timeout", "hz", "slowlog-max-len")], ["2", "12", "6"])
         self.assertEqual(node.ask("ACL", "USERS"), [b"ann", b"bob", b"default", b"eve"])
 
+    def test_a_replicaof_that_changes_nothing_still_wins_over_an_earlier_edit(self) -> None:
+        node, port = self.server(), port_pick()
+        for words, saved in (("NO", "ONE"), ""), (("127.0.0.1", port), f"127.0.0.1 {port}"):
+            node.ask("REPLICAOF", *words)
+            edit(file_of(node), "", "replicaof 127.0.0.1 1")
+            node.ask("REPLICAOF", *words)
+            node.ask("CONFIG", "REWRITE")
+            node.start()
+            self.assertEqual(option(node, "replicaof"), saved)
+
     def test_commands_do_not_wait_for_a_hung_disk(self) -> None:
         acl_file = self.write_file("users.acl")
         node = self.server(f"aclfile {acl_file}")

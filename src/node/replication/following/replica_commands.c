@@ -36,12 +36,15 @@ static bool is_no_one(const struct span *words) {
     return span_is(words[0], "no") && span_is(words[1], "one");
 }
 
+/* REPLICAOF NO ONE. On a primary, it only supersedes a pending edit of `replicaof`. */
 static void become_primary(struct session *session) {
     struct server *server = session_server(session);
     if (replica_is_on(server->replica)) {
         log_notice("MASTER MODE enabled (user request from '%s')", session->connection->peer);
         replica_set_option(server, session->args + 1);
         replica_promote(server->replica, true);
+    } else {
+        config_edits_supersede(server->config, "replicaof");
     }
     reply_ok(session->reply);
 }
@@ -67,6 +70,7 @@ static void become_replica(struct session *session) {
         span_equal(span_of_string(current->items[1]), words[1])) {
         log_notice("REPLICAOF would result into synchronization with the master we are already "
                    "connected with. No operation performed.");
+        config_edits_supersede(server->config, "replicaof");
         reply_status(session->reply, "OK Already connected to specified master");
         return;
     }
