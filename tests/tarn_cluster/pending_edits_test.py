@@ -6,6 +6,7 @@ import signal
 from contextlib import closing
 from pathlib import Path
 from typing import List
+from unittest import mock
 
 import advice
 from advice import Machine, eventually
@@ -311,6 +312,22 @@ class Requirepass(Single):
             node.access = Access(password="new")
             node.ask("CONFIG", "REWRITE")
             self.assertNotIn("nopass", file_of(node).read_text(encoding="utf-8"))
+
+    def test_a_rewritten_password_wins_over_the_command_line_as_in_redis(self) -> None:
+        for arguments in "--requirepass old", "- <<END\nrequirepass old\nEND":
+            script = self.write_file("server", "#!/bin/sh", f'exec {type(self).program} "$@" {arguments}')
+            script.chmod(0o755)
+            with mock.patch.object(self, "program", str(script)):
+                node = self.server(ADMIN)
+                node.ask("CONFIG", "REWRITE")
+                self.assertNotIn("user default", file_of(node).read_text(encoding="utf-8"))
+                node.access = Access("admin", "admin")
+                node.ask("CONFIG", "SET", "requirepass", "new")
+                edit(file_of(node), "", "requirepass ignored")
+                for _ in range(2):
+                    node.ask("CONFIG", "REWRITE")
+                    node.start()
+                    self.assertEqual(accepted(node, "default", "old", "new"), ["new"])
 
     def test_check_reports_a_hidden_password_and_its_advice_replaces_it(self) -> None:
         default = f"user default on sanitize-payload {hashed('old')} {RIGHTS}"

@@ -73,6 +73,7 @@ struct config {
     bool skips_errors;            /* loading continues after an error, and sets has_errors */
     bool has_errors;
     bool has_default_line;     /* the main file, not an included one, has a `user default` line */
+    bool has_fixed_password;   /* the command line or standard input sets requirepass */
     struct file_stamps stamps; /* of the config file and its includes */
     struct config_edits edits;
     struct config_reader *reader; /* NULL until the first look for edits */

@@ -105,8 +105,12 @@ static bool remote_peers_check(struct loading *loading) {
 static bool sources_load(struct loading *loading, size_t first, bool reads_standard_input) {
     struct config *config = loading->config;
     source_start(config);
-    if ((config->file[0] != '\0' && !loading_file(loading, config->file)) ||
-        (reads_standard_input && !standard_input_load(loading))) {
+    if (config->file[0] != '\0' && !loading_file(loading, config->file)) {
+        return false;
+    }
+    const struct config_entry *password = config_find(config, span_of_string("requirepass"));
+    const uint64_t file_digest = password->lines_digest;
+    if (reads_standard_input && !standard_input_load(loading)) {
         return false;
     }
     loading->is_in_arguments = true;
@@ -116,6 +120,7 @@ static bool sources_load(struct loading *loading, size_t first, bool reads_stand
         !loading_continues(loading, loading_settle_users(loading))) {
         return false;
     }
+    config->has_fixed_password = password->is_argument || password->lines_digest != file_digest;
     loading->config->options->cluster.enabled |= loading->config->options->cluster.peers.count > 0;
     config_imply_defaults(config);
     for (size_t i = 0; i < config->count; i++) {

@@ -296,9 +296,11 @@ void config_users_set_option(struct server_options *options, const struct users 
     options->user = text.bytes;
 }
 
-/* Returns the requirepass that the files will have after a rewrite. */
+/* Returns the pending edit of requirepass, or else its running value. An edit does not count if the
+ * command line or standard input overrides it. */
 static struct span next_requirepass(const struct config *config) {
-    return config_entry_is_edited(config_find(config, span_of_string("requirepass")))
+    return config_entry_is_edited(config_find(config, span_of_string("requirepass"))) &&
+                   !config->has_fixed_password
                ? buffer_span(&config->edits.requirepass)
                : span_of_string(config->options->server.requirepass);
 }
@@ -368,6 +370,14 @@ static void leave_password_to_requirepass(const struct config *config, struct us
     }
 }
 
+/* Whether a restart would bring back a requirepass that CONFIG SET has replaced, because the file
+ * cannot override the command line or standard input. Only a `user default` line prevents that. */
+static bool has_replaced_fixed_password(const struct config *config) {
+    return config->has_fixed_password &&
+           !span_equal(buffer_span(&config->edits.requirepass),
+                       span_of_string(config->options->server.requirepass));
+}
+
 bool config_users_adopt(struct config *config, struct users *users) {
     struct server_options *options = &config->options->server;
     file_stamps_free(&config->stamps); /* Coarse or cached timestamps must not hide an edit now. */
@@ -381,7 +391,10 @@ bool config_users_adopt(struct config *config, struct users *users) {
     struct users saved;
     user_edits_read_latest(config, &saved);
     bool has_edits = follow_requirepass(config, users->default_user, saved.default_user);
-    leave_password_to_requirepass(config, users->default_user, saved.default_user);
+    /* A server without ACL users gets no `user` lines, so its command line stays in control. */
+    if (users->count == 1 || !has_replaced_fixed_password(config)) {
+        leave_password_to_requirepass(config, users->default_user, saved.default_user);
+    }
     users_free(&saved);
     has_edits |= user_edits_apply(config, users);
     config_users_set_option(options, users);
