@@ -346,6 +346,26 @@ class Requirepass(Single):
 class InCluster(advice.Scenarios):
     """Each test is named after what it proves."""
 
+    def test_check_notes_that_a_restored_password_replaces_requirepass(self) -> None:
+        backup = f"{self.folder}/backup"
+        self.use_password("old")
+        old = self.create(1, "cluster-shared-config yes", "requirepass old")[0]
+        self.tool("backup", backup, "--node", old)
+        self.lose(old)
+        self.machines.clear()
+        self.use_password("new")
+        node = self.create(1, "cluster-shared-config yes", "requirepass new")[0]
+        self.assertNotIn("requirepass", self.tool("check", "--node", node, status=None))
+        self.tool("restore", backup, "--with-config", "--yes", "--node", node)
+        self.assertEqual(accepted(node, "default", "old", "new"), ["old"])
+        self.use_password("old")
+        self.assertRegex(self.tool("check", "--node", node, status=None),
+                         f"Note: requirepass is not the password of the user default on {node}.*\n.*users reset default")
+        self.tool("users", "reset", "default", "--yes", "--node", node)
+        self.assertEqual(accepted(node, "default", "old", "new"), ["new"])
+        self.use_password("new")
+        self.assertNotIn("requirepass", self.tool("check", "--node", node, status=None))
+
     def test_the_tool_keeps_and_reports_edits_without_failing(self) -> None:
         peers = [port_pick() for _ in range(3)]
         self.config = (f"cluster-peers {' '.join(f'127.0.0.1:{port}' for port in peers)}", "timeout 1")

@@ -36,8 +36,8 @@ def pending_notes(cluster: Cluster) -> List[str]:
 
 
 def _hides_requirepass(node: Node) -> bool:
-    """Whether the default user can log in, but not with requirepass. An override is meant to replace requirepass, so
-    only the node's own definition counts."""
+    """Whether the default user can log in, but not with requirepass. Only the node's own definition counts;
+    _override_notes() covers overrides."""
     password = (node.options or {}).get("requirepass")
     override = node.user_overrides.get("default")
     rules = override.own if override else (node.users or {}).get("default")
@@ -48,12 +48,31 @@ def _hides_requirepass(node: Node) -> bool:
     return is_in_use and " #" in rules and not accepts_logins_of(rules, f"on #{digest}")
 
 
+def _overrides_requirepass(node: Node) -> bool:
+    """Whether an override lets the default user log in with other passwords than requirepass, or without one."""
+    password = (node.options or {}).get("requirepass")
+    rules = (node.users or {}).get("default", "").split(" ")
+    if not password or "default" not in node.user_overrides or "on" not in rules:
+        return False
+    return f"#{hashlib.sha256(os.fsencode(password)).hexdigest()}" not in rules
+
+
+def _override_notes(cluster: Cluster) -> List[str]:
+    """Names the nodes whose requirepass an override has replaced. `restore --with-config` can cause this unnoticed,
+    but a password rotation with `users set` leaves the same state."""
+    addresses = sorted(node.address for node in cluster.nodes.values() if _overrides_requirepass(node))
+    return [f"Note: requirepass is not the password of the user default on {named(addresses)}, because the cluster has an "
+            "override of that user, from `users set` or `restore --with-config`. If that is intended, update "
+            "requirepass.\n    otherwise, to use the password and permissions in the config files: "
+            f"{cluster.suggest('users', 'reset', 'default')}"] if addresses else []
+
+
 def requirepass_warnings(cluster: Cluster) -> List[str]:
-    """Names the nodes where a changed requirepass has not replaced the old password. An operator who changed the
-    password with ACL SETUSER leaves the same state, so this is no failure."""
+    """Names the nodes where requirepass is not the password in effect. An operator who changed the password with
+    ACL SETUSER leaves the same state, so this is no failure."""
     nodes = sorted(filter(_hides_requirepass, cluster.nodes.values()), key=lambda node: node.address)
     if not nodes:
-        return []
+        return _override_notes(cluster)
     words = (("users", "set", "default", "resetpass", "-") if any("default" in node.user_overrides for node in nodes) else
              ("config", "set", "requirepass", "-"))
     return [f"Warning: requirepass has no effect on {named(node.address for node in nodes)}: the user default has another "
