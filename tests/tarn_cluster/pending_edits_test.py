@@ -3,6 +3,7 @@
 import fcntl
 import hashlib
 import signal
+import subprocess
 from contextlib import closing
 from pathlib import Path
 from typing import List
@@ -133,6 +134,20 @@ class Options(Single):
         node.start()
         self.assertEqual([option(node, name) for name in ("timeout", "hz", "tcp-backlog", "slowlog-max-len")],
                          ["3", "11", "100", "2"])
+
+    def test_a_limit_without_its_percent_sign_is_reported_before_it_applies(self) -> None:
+        node = self.server("maxmemory 75%")
+
+        def check_config() -> str:
+            return subprocess.run([advice.TARN_SERVER, "--check-config", file_of(node)], capture_output=True, text=True,
+                                  check=True).stdout
+        edit(file_of(node), "maxmemory 75%", "maxmemory 75")
+        self.assertRegex(check_config(), "(?s)Warning: maxmemory is only 75 bytes.*is valid")
+        self.assertIn(f"Warning: the edited maxmemory on {node} is below 1 MiB", self.tool("check", "--node", node))
+        for old, new in ("75", "70%"), ("70%", "100mb"), ("100mb", "0"):
+            edit(file_of(node), f"maxmemory {old}\n", f"maxmemory {new}\n")
+            self.assertNotIn("Warning", check_config())
+            self.assertEqual(pending(node), ["option maxmemory reload"])
 
     def test_an_invalid_line_is_reported_and_costs_no_edit(self) -> None:
         node = self.server("timeout 1", "hz 11", "user ann on >a")

@@ -48,7 +48,7 @@ class PendingEdit(NamedTuple):
 
     kind: str                   # option, user or file
     name: str
-    state: str                  # restart, reload, acl-load or invalid
+    state: str                  # restart, reload, acl-load, invalid or too-small
 
 
 @dataclass

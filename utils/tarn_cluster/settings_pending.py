@@ -21,7 +21,8 @@ def _edit_text(edit: PendingEdit) -> str:
 
 
 def pending_notes(cluster: Cluster) -> List[str]:
-    """Names the edits that await a restart or reload, and the files that would prevent one."""
+    """Names the edits that await a restart or reload, the limits among them that seem mistyped, and the files that
+    would prevent a restart."""
     nodes = sorted(cluster.nodes.values(), key=lambda node: node.address)
     notes = []
     for state, title in _STATES.items():
@@ -30,6 +31,14 @@ def pending_notes(cluster: Cluster) -> List[str]:
             if names := [_edit_text(edit) for edit in node.pending_edits if edit.state == state]:
                 groups.setdefault(", ".join(names), []).append(node)
         notes += [f"Note: {title} on {named(node.address for node in group)}: {names}" for names, group in groups.items()]
+    tiny: Dict[str, List[Node]] = {}
+    for node in nodes:
+        for edit in node.pending_edits:
+            if edit.state == "too-small":
+                tiny.setdefault(shown(edit.name), []).append(node)
+    notes += [f"Warning: the edited {name} on {named(node.address for node in group)} is below 1 MiB, and probably lacks "
+              "a percent sign or a unit. Correct the config file before a reload or restart"
+              + (", which would evict keys or reject writes." if name == "maxmemory" else ".") for name, group in tiny.items()]
     return notes + [f"Warning: {node.address} could not restart, because {shown(edit.name)} is missing, unreadable or "
                     "invalid. Run `tarn-server --check-config` on that node's config file."
                     for node in nodes for edit in node.pending_edits if edit.state == "invalid"]

@@ -27,7 +27,9 @@ void config_edits_supersede(struct config *config, const char *name);
 struct pending_edit {
     const char *kind; /* "option", "user" or "file" */
     const char *name;
-    const char *state; /* "restart", "reload" or "acl-load"; for a file, "invalid" */
+    /* "restart", "reload" or "acl-load"; for a file, "invalid". A limit that is probably mistyped
+     * gets a second row with "too-small". */
+    const char *state;
 };
 
 typedef void (*config_edit_found)(void *context, const struct pending_edit *edit);

@@ -17,6 +17,7 @@ struct option_edit {
     uint64_t known;            /* of its lines, when it was last loaded, set or written */
     uint64_t latest;           /* of its lines, when the files were last seen */
     uint64_t latest_value;     /* of the value that a restart would have given it then */
+    bool is_latest_tiny;       /* config_entry_is_tiny() was true of that value */
     bool is_superseded;        /* CONFIG SET has superseded an edit, and can still be undone */
     uint64_t superseded_known; /* `known` before that CONFIG SET */
     uint64_t superseded_value; /* of the value before that CONFIG SET */
@@ -91,6 +92,9 @@ void config_imply_defaults(struct config *config);
 
 /* The option has this value, as CONFIG GET shows it. */
 bool config_entry_is(const struct config_entry *entry, struct span text);
+
+/* Whether the option is a limit so small that it probably lacks a percent sign or a unit. */
+bool config_entry_is_tiny(const struct config_entry *entry);
 
 /* The sentence for the log about an option without meaning; %s is its name. */
 #define CONFIG_NO_MEANING_NOTE                                                                     \

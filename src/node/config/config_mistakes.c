@@ -6,6 +6,7 @@
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 #define NAME_BYTES_MAX 64 /* what is longer is like no name */
+#define PLAUSIBLE_LIMIT_BYTES_MIN (1 << 20)
 
 /* ---- names ---- */
 
@@ -383,6 +384,29 @@ void mistake_report(const struct config *config, const struct mistake *mistake,
         if (hints[i](&subject, text)) {
             buffer_append_byte(text, '\n');
             return;
+        }
+    }
+}
+
+/* ---- valid values that are probably mistyped ---- */
+
+bool config_entry_is_tiny(const struct config_entry *entry) {
+    if (entry->row->type != OPTION_MEMORY_OR_PERCENT) {
+        return false;
+    }
+    const int64_t *bytes = entry->place; /* A percentage is negative. */
+    return *bytes > 0 && *bytes < PLAUSIBLE_LIMIT_BYTES_MIN;
+}
+
+void mistake_warn_of_tiny_limits(const struct config *config, struct buffer *notes) {
+    for (size_t i = 0; i < config->count; i++) {
+        const struct config_entry *entry = &config->entries[i];
+        if (config_entry_is_tiny(entry)) {
+            const int64_t *bytes = entry->place;
+            buffer_format(notes,
+                          "Warning: %s is only %lld bytes. Add a percent sign, or a unit such as "
+                          "mb, unless this is intended.\n",
+                          entry->row->name, (long long)*bytes);
         }
     }
 }

@@ -18,4 +18,7 @@ struct mistake {
 void mistake_report(const struct config *config, const struct mistake *mistake,
                     struct buffer *text);
 
+/* For --check-config: appends a line for each valid limit that is probably a typing error. */
+void mistake_warn_of_tiny_limits(const struct config *config, struct buffer *notes);
+
 #endif

@@ -6,6 +6,7 @@
 #include "base/logger.h"
 #include "node/cluster/cluster.h"
 #include "node/config/client_ports.h"
+#include "node/config/config_mistakes.h"
 #include "node/config/config_users.h"
 #include "node/config/data_folder.h"
 #include "node/server/cold_setup.h"
@@ -200,6 +201,7 @@ bool start_check(const struct config *config, const struct options *options, str
     char prefix[DISK_PREFIX_BYTES] = "";
     folders_check(config, options, prefix, error);
     paths_check(&options->server, disk_name_with(prefix, SAVING_LOG).text, notes, error);
+    mistake_warn_of_tiny_limits(config, notes);
     cold_setup_check(options, prefix, notes, error);
     compression_notes_check(options, notes);
     network_check(options, error);
