@@ -8,10 +8,11 @@ import signal
 import socket
 import subprocess
 from pathlib import Path
-from typing import Any, List
+from typing import Any, List, Set
 from unittest import mock
 
 from advice import TARN_SERVER, TOP, Machine, eventually
+from compat.server import port_pick
 from restore_test import REFUSED
 from s3_server import isolate_rclone
 from site_scenarios import SiteScenarios
@@ -30,6 +31,12 @@ RELEASED_LOGIN = ("on >PASSWORD ~* +info +ping +time +cluster +sync +psync +repl
 def documented_login() -> str:
     """Returns the ACL rules of the user `backup` in the manual."""
     return str(re.findall(r"(?m)^ACL SETUSER backup (.*)", Path(TOP, "docs/backup.md").read_text("utf-8"))[0])
+
+
+def denied(*nodes: Machine) -> Set[bytes]:
+    """Returns the commands that these nodes have denied to the user `backup`."""
+    entries = (named_fields(entry) for node in nodes for entry in node.ask("ACL", "LOG", 100))
+    return {entry["object"] for entry in entries if entry["username"] == b"backup"}
 
 
 class Backups(SiteScenarios):
@@ -213,18 +220,28 @@ class Backups(SiteScenarios):
             for words in (["once"], ["series", "--keep", "1", "--at", "now"]):
                 self.assertEqual(nodes[0].info(DUE_FIELD), "")
                 self.assertNotRegex(self.backup(nodes[0], *words, "--user", "backup"), "Not in the backup|Warning")
-            denied = {named_fields(entry)["object"] for node in nodes for entry in node.ask("ACL", "LOG", 100)}
-            # CLUSTER MIGRATION can also start a migration. The tool falls back to CLUSTER GETSLOTMIGRATIONS.
-            self.assertLessEqual({command for command in denied if command.startswith(b"cluster")}, {b"cluster|migration"})
+            self.assertEqual(denied(*nodes), set())
             success, due = expected = times(nodes[0])
             self.assertEqual(int(due) - int(success), 26 * 3600)
             self.lose(nodes[0], nodes[2], nodes[3])
             self.assertIn("no reachable node has a complete copy",
                           self.backup(nodes[1], "series", "--keep", 1, "--allow-stale", "--user", "backup", status=REFUSED))
+        self.assertEqual(denied(nodes[1]), set())
         saved = b"".join(int(time).to_bytes(8, "little") for time in expected)
         eventually(lambda: saved in b"".join(map(Path.read_bytes, Path(nodes[1].directory).glob("backup-status"))))
         nodes[1].start()
         self.assertEqual(times(nodes[1]), expected)
+
+    def test_the_documented_login_is_denied_nothing_by_a_lone_node(self) -> None:
+        port, user = port_pick(), f"user backup {documented_login()}"
+        single = self.start(SINGLE, user)
+        member = self.start(f"cluster-peers 127.0.0.1:{port}", "cluster-copies 1", "write-quorum 1", user, port=port)
+        eventually(lambda: member.ask("SET", "a", 1))
+        with mock.patch.dict(os.environ, TARN_PASSWORD="PASSWORD"):
+            for node in single, member:
+                for words in [], ["--at", "now"]:
+                    self.backup(node, f"{node}-{len(words)}".replace(":", "-"), *words, "--user", "backup")
+        self.assertEqual(denied(single, member), set())
 
     def test_the_documented_login_cannot_change_a_cluster_even_if_it_had_the_released_rules(self) -> None:
         node = self.start()
@@ -255,6 +272,7 @@ class Backups(SiteScenarios):
         self.lose(*east)
         with mock.patch.dict(os.environ, TARN_PASSWORD="PASSWORD"):
             self.assert_stale_backup_has_all_data(west[0], "--user", "backup")
+        self.assertEqual(denied(*west), set())
 
     def test_a_stale_backup_replaces_no_good_one(self) -> None:
         primary, replica = self.create(2, "appendonly no", "cluster-replica-no-failover yes")

@@ -48,7 +48,7 @@ class SavedConfig:
 def read_config(cluster: Cluster) -> SavedConfig:
     """Reads the users and overrides that our login may read. Where nodes differ, takes the users of the majority."""
     config = SavedConfig()
-    nodes = [node for node in read_settings(cluster).nodes.values() if not node.problem]
+    nodes = [node for node in read_settings(cluster, only_users=True).nodes.values() if not node.problem]
     users = [setting_of(nodes, USER, name) for name in names_of(nodes, USER)]
     config.users = {user.name: user.variants[0].value for user in users if user.variants[0].value is not None}
     if not users:

@@ -368,7 +368,7 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         if node.info.get("tarn_site_standby") and not node.zone:
             # CLUSTER SHARDS leaves out the replicas of the other site.
             node.zone = parse_zones(link.ask_each([("CLUSTER", "SHARDS")])[0]).get(node.id, "")
-        node.dialect, node.jobs = find_dialect(link)
+        node.dialect, node.jobs = find_dialect(link, prefers_export=access.is_for_backup and node.is_tarn)
         if not counts_slots:
             return {}
         # A replica would repeat its primary's statistics. One slot shows whether it rejects requests while loading.
@@ -378,7 +378,8 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
             mine = set(node.slots)
             by_slot = {slot: {name.decode(): count for name, count in zip(facts[::2], facts[1::2])}
                        for slot, facts in stats if slot in mine}
-            if node.is_tarn and node.jobs and mine and node.keys > sum(facts["key-count"] for facts in by_slot.values()):
+            has_copies = node.jobs and mine and node.keys > sum(facts["key-count"] for facts in by_slot.values())
+            if node.is_tarn and has_copies and not access.is_for_backup:
                 node.owned_keys = _count_owned_keys(node, link)
             return by_slot
         counts = link.ask_each([("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in node.slots])

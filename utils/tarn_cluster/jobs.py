@@ -91,9 +91,10 @@ Dialect = Union[Import, Export]
 DIALECTS: Tuple[Dialect, ...] = (Import(), Export())
 
 
-def find_dialect(link: Link) -> Tuple[Optional[Dialect], List[Job]]:
-    """The commands that the node has, and that our user may send, with the node's jobs."""
-    for dialect in DIALECTS:
+def find_dialect(link: Link, prefers_export: bool = False) -> Tuple[Optional[Dialect], List[Job]]:
+    """Returns the commands that the node has, and that our user may send, with the node's jobs. `prefers_export` suits
+    a read-only login, because ACLs cannot allow Import's listing without also allowing migrations."""
+    for dialect in reversed(DIALECTS) if prefers_export else DIALECTS:
         rows = link.ask_each([dialect.listing])[0]
         if not isinstance(rows, Refusal):
             return dialect, _parse_jobs(rows, dialect)

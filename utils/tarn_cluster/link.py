@@ -129,6 +129,7 @@ class Access(NamedTuple):
     tls: Optional[Tls] = None
     variable: str = ""          # of the environment, if the password came from there
     refuses_eviction: bool = False      # each connection begins with NO_EVICT, and ignores an error from it
+    is_for_backup: bool = False         # avoids commands that the backup login of the manual lacks
 
 
 def open_socket(address: Address, access: Access) -> socket.socket:

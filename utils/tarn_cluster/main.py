@@ -282,6 +282,7 @@ def main(words: Optional[Sequence[str]] = None) -> int:
         encryption = load_tls(args) if login.is_tls or tls.is_wanted(args) else None
         if args.verb == "backup":
             args.node, access = backup_session.first_available([args.node, *args.fallback_node], login, encryption)
+            access = access._replace(is_for_backup=True)
         else:
             # A low maxmemory-clients must not disconnect the commands that find and correct it.
             access = find_access(args.node, login, encryption, refuses_eviction=is_about_settings or args.verb in ("check", "status"),

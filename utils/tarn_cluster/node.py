@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import re
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Dict, FrozenSet, Iterable, List, NamedTuple, Optional, Sequence, Set, Tuple
@@ -257,8 +259,21 @@ def parse_peers(text: str) -> List[Address]:
     return found
 
 
+def _lacks_config_get(link: Link) -> bool:
+    """Whether ACL LIST shows no rule that could allow CONFIG GET to our user."""
+    users = link.ask_each([("ACL", "LIST")])[0] if link.access.user else None
+    for line in users if isinstance(users, list) else ():
+        _, name, rules = os.fsdecode(line).split(" ", 2)
+        if name == link.access.user:
+            return not re.search(r"\+(@|config(\|get)?([ )]|$))", rules)
+    return False
+
+
 def read_peers(link: Link, option: str = "cluster-peers") -> List[Address]:
-    """Returns a list of peers of the node. It is empty if the server lacks the option, or our user may not read it."""
+    """Returns a list of peers of the node. It is empty if the server lacks the option, or our user may not read it.
+    A backup checks that first, so that each run does not add an entry to ACL LOG."""
+    if link.access.is_for_backup and _lacks_config_get(link):
+        return []
     reply = link.ask_each([("CONFIG", "GET", option)])[0]
     return parse_peers(reply[1].decode(errors="replace")) if isinstance(reply, list) and reply else []
 

@@ -123,6 +123,12 @@ def _lists_pending_edits(server: object) -> bool:
     return isinstance(server, bytes) and bool(re.search(rb"^tarn_version:(?!0\.[1-4]\.)", server, re.MULTILINE))
 
 
+def _take_users(node: Node, reply: object) -> None:
+    """Stores the reply to ACL LIST, unless it is an error."""
+    if isinstance(reply, list):
+        node.users = {name: rules for _, name, rules in (os.fsdecode(line).split(" ", 2) for line in reply)}
+
+
 def read_node_settings(node: Node, link: Link) -> None:
     """Fills in the node's users and options, as far as our user may read them."""
     earlier = _read_user_overrides(link) if node.number("cluster_overrides_version") else {}
@@ -136,8 +142,7 @@ def read_node_settings(node: Node, link: Link) -> None:
     pending = link.ask_each([("CONFIG", "PENDING")])[0] if _lists_pending_edits(server) else None
     if isinstance(pending, list):
         node.pending_edits = [PendingEdit(*map(os.fsdecode, row[:3])) for row in pending]
-    if isinstance(users, list):
-        node.users = {name: rules for _, name, rules in (os.fsdecode(line).split(" ", 2) for line in users)}
+    _take_users(node, users)
     if isinstance(options, list):
         node.options = {name.decode(): os.fsdecode(value or b"") for name, value in zip(options[::2], options[1::2])}
         # CONFIG GET shows a part of the machine's memory as bytes.
@@ -149,11 +154,15 @@ def read_node_settings(node: Node, link: Link) -> None:
             node.options.pop("activedefrag", None)
 
 
-def read_settings(cluster: Cluster) -> Cluster:
-    """Fills in the users and options of all nodes that answer. Returns the cluster."""
+def read_settings(cluster: Cluster, only_users: bool = False) -> Cluster:
+    """Fills in the users and options of all nodes that answer. Returns the cluster. `only_users` needs no other command
+    than ACL LIST."""
     def read(node: Node) -> None:
         with closing(cluster.link(node)) as link, suppress(NodeError):
-            read_node_settings(node, link)
+            if only_users:
+                _take_users(node, link.ask_each([("ACL", "LIST")])[0])
+            else:
+                read_node_settings(node, link)
     with ThreadPoolExecutor(READERS) as readers:
         list(readers.map(read, (node for node in cluster.nodes.values() if not node.problem)))
     return cluster

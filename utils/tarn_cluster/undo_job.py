@@ -177,8 +177,9 @@ class UndoJobs:
         """Answers the ID of the new job. Waits a little if the node has another one."""
         began, has_told = time.monotonic(), False
         for _ in _polls(self.stop):
-            # A user who may not set a name can do without it.
-            answer = link.ask_each([("CLIENT", "SETNAME", self.client_name), ("UNDO", *words)])[1]
+            # A user who may not set a name can do without it. The login of a backup is such a user.
+            naming = [] if link.access.is_for_backup else [("CLIENT", "SETNAME", self.client_name)]
+            answer = link.ask_each([*naming, ("UNDO", *words)])[-1]
             if not isinstance(answer, Refusal):
                 break
             busy = re.search(r"job (\d+) is still running", str(answer))
