@@ -91,6 +91,14 @@ class Backups(SiteScenarios):
                                   "AWS_ENDPOINT_URL": f"http://127.0.0.1:{silent.getsockname()[1]}"})
             self.assertIn("endpoint did not respond", self.backup(self.start(SINGLE), "S3://bucket/x", status=REFUSED))
 
+    def test_a_refused_first_connection_is_reported_without_waiting(self) -> None:
+        with socket.socket() as closed, mock.patch("tarn_cluster.retry.time") as clock:
+            closed.bind(("127.0.0.1", 0))
+            clock.monotonic.side_effect = AssertionError("the request was retried")
+            isolate_rclone(self, {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
+                                  "AWS_ENDPOINT_URL": f"http://127.0.0.1:{closed.getsockname()[1]}", "RCLONE_LOW_LEVEL_RETRIES": "1"})
+            self.assertIn("connection refused", self.backup(self.start(SINGLE), "s3://bucket/x", status=REFUSED))
+
     def test_a_stalled_transfer_ends(self) -> None:
         with socket.create_server(("127.0.0.1", 0)) as silent:
             isolate_rclone(self, {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
