@@ -2,6 +2,8 @@
 
 import hashlib
 import itertools
+import re
+import shlex
 import unittest
 from contextlib import closing, suppress
 from typing import Dict, List
@@ -13,6 +15,7 @@ from tarn_cluster.cluster import read_info
 from tarn_cluster.link import Access, Link, NodeError, PasswordError
 from tarn_cluster.node import Node
 from tarn_cluster.option_risks import option_risks
+from tarn_cluster.output_limit import low_limit_advice
 from tarn_cluster.quorums import option_warnings
 from tarn_cluster.user_risks import login_changes, login_of
 from undo_test import IN_CLUSTER, Tools
@@ -148,3 +151,25 @@ class Servers(Tools):
             self.assertIn("all nodes: 20\n", self.tool("config", "set", "maxmemory-clients", "20%", "--yes"))
         node.close()    # It may have been evicted meanwhile.
         self.assertEqual(node.ask("CONFIG", "GET", "maxmemory-clients")[1], b"20%")
+
+    def test_the_tool_names_the_command_that_removes_a_tiny_output_limit(self) -> None:
+        name = "client-output-buffer-limit"
+        node = self.start(*IN_CLUSTER, "--cluster-shared-config", "yes")
+        self.tool("create", node, "--yes")
+        self.settle()
+        wait_until("overrides are enabled", lambda: "shared_config:yes" in node.text("CLUSTER", "INFO"))
+
+        def read_too_much(_: Node, link: Link) -> None:
+            link.ask_each([LARGE_REQUEST] * 2)
+        for words, remedy in (("OVERRIDE", "SET"), ["OVERRIDE", "RESET", name]), (("SET",), ["SET", name, "normal 0 0 0"]):
+            node.ask("CONFIG", *words, name, "normal 32 0 0")
+            wait_until("the limit applies", lambda: low_limit_advice(node.address, Access()))
+            command = re.escape(f"CONFIG {shlex.join(remedy)}")
+            self.assertRegex(self.tool("config", "reset", name, "--dry-run"), f"Warning: .* only 32 bytes.*redis-cli .*{command}")
+            with mock.patch("tarn_cluster.cluster.read_info", read_too_much):
+                said = self.tool("check", status=1)
+            self.assertRegex(said, f"(?s)Warning: .*{command}.*does not answer[^\\n]*\\n[^\\n]*{command}")
+            self.assertNotIn("restart the node", said)
+            node.close()
+            node.ask("CONFIG", *remedy)
+            wait_until("the limit is gone", lambda: not low_limit_advice(node.address, Access()))

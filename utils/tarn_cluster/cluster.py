@@ -12,9 +12,10 @@ from typing import Any, Callable, Container, Dict, Iterable, List, Mapping, Opti
 from .database_set import DatabaseSet, is_sharded
 from .jobs import RUNNING, Job, find_dialect
 from .labels import assign_names
-from .link import NO_EVICT, Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal, is_socket_path
+from .link import NO_EVICT, Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal, RejectedError, is_socket_path
 from .node import (FENCES, STANDALONE, Node, Sites, database_keys, is_replacement, named_fields, owners_of, parse_info,
                    parse_peers, parse_zones, read_nodes, read_peers, read_sites)
+from .output_limit import low_limit_advice
 from .plan import ANCHOR, SLOTS, Holder
 from .relocation import new_addresses
 from .suggestion import suggest
@@ -390,6 +391,8 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         is_syncing = isinstance(error, LoadingError) and node.owners and node.is_tarn and not node.is_loading
         node.problem = "" if is_syncing else str(error)
         node.rejects_login = isinstance(error, PasswordError)
+        if isinstance(error, RejectedError) and not access.is_for_backup:
+            node.remedy = low_limit_advice(node.address, access)
         return {}
     finally:
         link.close()

@@ -277,7 +277,7 @@ def _of_absence(cluster: Cluster, node: Node, needs_recovery: bool) -> Iterator[
     elif node.rejects_login or node.problem and "fail" not in node.flags:
         yield Finding(Trouble.NODE_UNREACHABLE, node.problem,
                       "the node is running, but rejects this login: check its requirepass, its ACL users and its server log"
-                      if node.rejects_login else "restart the node, or check the network connection to it")
+                      if node.rejects_login else node.remedy or "restart the node, or check the network connection to it")
     elif node.failed and node.info or (any(map(node.warns, ("no_majority", "home_unreachable")))
                                        and not node.info.get("tarn_cluster_leader")):
         yield Finding(Trouble.NODE_ISOLATED, f"{node.address} runs, but the other nodes do not hear from it", CHECK_BUS)

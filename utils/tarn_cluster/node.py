@@ -87,6 +87,7 @@ class Node:  # pylint: disable=too-many-instance-attributes
     clone_of: str = ""              # the ID of a fenced server that answers at this node's address
     occupant: Optional[Node] = None     # a server that answers at this node's address, and knows no other nodes
     rejects_login: bool = False
+    remedy: str = ""                # for `problem`, if its cause is known
     owned_keys: Dict[int, int] = field(default_factory=dict)    # by database, if INFO also counts a migration's copies
     disk_error: str = ""            # of the test write in writability.check_disks()
     site: str = DEFAULT_SITE

@@ -19,6 +19,7 @@ from .labels import Names
 from .link import Access, Link, NodeError
 from .node import Node, count_text, named
 from .option_risks import option_risks
+from .output_limit import low_limit_advice
 from .quorums import QUORUM_OPTIONS, option_warnings
 from .settings import (OPTION, USER, Setting, differences, names_of, option_text, read_node_settings, read_settings,
                        rule_text, setting_of, shown, values_of)
@@ -38,6 +39,8 @@ class SettingsRun:
     def __init__(self, args: argparse.Namespace, console: Console, access: Access) -> None:
         self.args = args
         self.console = console
+        if advice := low_limit_advice(args.node, access):       # first, because reading the cluster may fail
+            self.say(f"Warning: {advice}")
         self.cluster = read_settings(read_servers(args.node, access, counts_slots=False))
         self.nodes = sorted(self.cluster.nodes.values(), key=lambda node: node.address)
         self.overrides = Overrides(self.cluster)

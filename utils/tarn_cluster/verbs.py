@@ -30,6 +30,7 @@ from .members import (choose_sharded, create, forget, is_begun, new_nodes, read_
                       replicate, set_sharded, settle, shard_for, wait_for_copies, wait_for_standby)
 from .move import Mover
 from .node import Node, count_text, named, slot_ranges
+from .output_limit import low_limit_advice
 from .quorums import intended_quorum_notes
 from .risk_notes import risk_notes
 from .screen import as_json, show_moves, show_status, watch
@@ -121,10 +122,13 @@ class Run:
 
     def check(self) -> int:
         """Lists the problems that need attention. Notes do not affect the exit code."""
-        return self.check_cluster(read_settings(read_servers(self.args.node, self.access, counts_slots=False)))
+        if advice := low_limit_advice(self.args.node, self.access):     # first, because reading the cluster may fail
+            self.say(f"Warning: {advice}")
+        return self.check_cluster(read_settings(read_servers(self.args.node, self.access, counts_slots=False)), bool(advice))
 
-    def check_cluster(self, cluster: Cluster) -> int:
-        """Runs `check` on a cluster whose settings have been read. All is well only if there is no note either."""
+    def check_cluster(self, cluster: Cluster, has_warned: bool = False) -> int:
+        """Runs `check` on a cluster whose settings have been read. All is well only if there is no note either, and the
+        caller has not warned."""
         self.use_names(cluster)
         said = [*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
                 *incident_notes(cluster), *intended_quorum_notes(cluster), *surplus_notes(cluster),
@@ -138,7 +142,7 @@ class Run:
         for finding in found:
             self.say(f"{finding.text}\n    {finding.command}")
         if not found:
-            has_risks = any(note.startswith(("Note:", "Warning:")) for note in said)
+            has_risks = has_warned or any(note.startswith(("Note:", "Warning:")) for note in said)
             self.say("No other problems were found." if has_risks else "All is well.")
         return NOT_WELL if found else 0
 
