@@ -18,7 +18,7 @@ from tarn_cluster.option_risks import option_risks
 from tarn_cluster.output_limit import low_limit_advice
 from tarn_cluster.quorums import option_warnings
 from tarn_cluster.user_risks import login_changes, login_of
-from undo_test import IN_CLUSTER, Tools
+from undo_test import IN_CLUSTER, REDIS_SERVER, Tools
 
 LOCKOUT = "disables the last administrator"
 LARGE_REQUEST = ("CLUSTER", "SLOT-STATS", "SLOTSRANGE", "0", "16383")
@@ -173,3 +173,13 @@ class Servers(Tools):
             node.close()
             node.ask("CONFIG", *remedy)
             wait_until("the limit is gone", lambda: not low_limit_advice(node.address, Access()))
+
+    def test_a_dry_run_rejects_what_the_real_run_rejects(self) -> None:
+        self.start()
+        for name, value, text in (("maxmemroy", "1gb", "no node has the option maxmemroy"), ("max*", "1", "no node has"),
+                                  ("maxmemory", "750%", "up to 100%"), ("maxmemory-clients", "1.5gb", "must be a size")):
+            self.assertIn(text, self.tool("config", "set", "timeout", 1, name, value, "--dry-run", status=69))
+            self.tool("config", "set", name, value, "--yes", status=69)
+        self.tool("config", "set", "MaxMemory", "100%", "log-size-max", "1GB", "slave-priority", 1, "--dry-run")
+        self.start(program=REDIS_SERVER)
+        self.tool("config", "set", "key-load-delay", 0, "--dry-run", "--node", self.nodes[-1])     # a hidden option

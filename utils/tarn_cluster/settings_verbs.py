@@ -5,12 +5,15 @@ from __future__ import annotations
 import argparse
 import fnmatch
 import getpass
+import os
+import re
 import sys
 from contextlib import closing, suppress
 from typing import Callable, Dict, List, Mapping, Sequence
 
 from rich.console import Console
 
+from .capacity import parse_size
 from .capacity_plans import announce, option_shortages
 from .cluster import read_info
 from .command_line import NOT_FINISHED, agreed
@@ -18,7 +21,7 @@ from .findings import remedy_of
 from .labels import Names
 from .link import Access, Link, NodeError
 from .node import Node, count_text, named
-from .option_risks import option_risks
+from .option_risks import PERCENT_OPTIONS, option_risks
 from .output_limit import low_limit_advice
 from .quorums import QUORUM_OPTIONS, option_warnings
 from .settings import (OPTION, USER, Setting, differences, names_of, option_text, read_node_settings, read_settings,
@@ -59,6 +62,9 @@ class SettingsRun:
             return self._show(OPTION)
         pairs = [(name.lower(), _ask(f"Value of {shown(name)}") if value == "-" else value)
                  for name, value in zip(self.args.words[::2], self.args.words[1::2])]
+        if self.args.dry_run:
+            for name, value in pairs:
+                self._validate(name, value)
         if "requirepass" in dict(pairs):
             self._prepare_password(dict(pairs)["requirepass"])
         for name, value in pairs:
@@ -71,6 +77,21 @@ class SettingsRun:
         self._check_capacity(dict.fromkeys(self.cluster.nodes, dict(pairs)))
         kinds = (OPTION, USER) if "requirepass" in dict(pairs) else (OPTION,)
         return self._change([("CONFIG", "SET", *(word for pair in pairs for word in pair))], kinds)
+
+    def _validate(self, name: str, value: str) -> None:
+        """Rejects an unknown option or an invalid size limit in a dry run. Servers validate a value only by applying it,
+        so other values are not checked."""
+        def has_option(node: Node) -> bool:
+            if name in (node.options or ()):
+                return True
+            with closing(self.cluster.link(node)) as link:      # CONFIG GET * omits hidden options.
+                return os.fsencode(name) in link.ask("CONFIG", "GET", os.fsencode(name))[::2]
+        readable = [node for node in self.nodes if node.options is not None]
+        if readable and not any(map(has_option, readable)):
+            raise NodeError(f"no node has the option {shown(name)}")
+        is_percentage = re.fullmatch("[0-9]+%", value) and int(value[:-1]) <= 100
+        if name in PERCENT_OPTIONS and not is_percentage and parse_size(value) is None:
+            raise NodeError(f"{name} must be a size such as 100mb, or a percentage up to 100%")
 
     def _check_capacity(self, options: Mapping[str, Mapping[str, str]]) -> None:
         """Announces the risks of these options, by node ID, and the nodes whose data would not fit. Refuses a harmful
