@@ -19,6 +19,8 @@ static const char *const info_names[] = {
     "aof_enabled",
     "aof_last_bgrewrite_status",
     "aof_last_write_status",
+    "cluster_peers_state",
+    "cluster_peers_waiting_for",
     "evicted_keys",
     "keyspace_hits",
     "keyspace_misses",

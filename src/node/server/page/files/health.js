@@ -312,6 +312,22 @@ function topologyFindings(model, cluster) {
 }
 
 /**
+ * Explains why a node with cluster-peers belongs to no cluster. Assigning slots to it could create a second cluster.
+ * @param {Info} [info]
+ * @returns {Finding | undefined}
+ */
+function membershipFinding(info) {
+    if (info?.cluster_peers_state === "waiting") {
+        const text = `Waiting for ${format.readable(info.cluster_peers_waiting_for ?? "startup to finish")}.`;
+        return { level: "danger", title: "This node is waiting for its cluster-peers", text };
+    }
+    if (info?.cluster_peers_state === "removed") {
+        return { level: "danger", title: "This node was removed from its cluster", text: "Run tarn-cluster check for the steps to rejoin." };
+    }
+    return undefined;
+}
+
+/**
  * Reports what is wrong with the cluster as a whole.
  * @param {Model} model
  * @param {ClusterReport} cluster
@@ -344,7 +360,10 @@ function clusterFindings(model, cluster) {
         }, others.filter(({ report }) => report && !report.info)),
     ];
     const unowned = SLOTS - sum(model.shards.map((shard) => slotCount(shard.ranges)));
-    if (cluster.owners !== undefined && unowned > 0) {
+    const membership = membershipFinding(model.self.report?.info);
+    if (membership) {
+        findings.unshift(membership);
+    } else if (cluster.owners !== undefined && unowned > 0) {
         const title = `No shard owns ${format.several(unowned, "slot")}`;
         findings.unshift({ level: "danger", title, text: "Assign them with tarn-cluster, or with CLUSTER ADDSLOTS." });
     }
