@@ -23,12 +23,13 @@ def wait_until(what: str, condition: Callable[[], Answer]) -> Answer:
 
 
 class Node(Server):
-    def __init__(self, program: str, *options: str, has_page: bool = True, port: int = 0) -> None:
+    def __init__(self, program: str, *options: str, has_page: bool = True, port: int = 0, config: str = "") -> None:
         self.page_port = port_pick() if has_page else 0
         self.front_port = port_pick()
         if "--cluster-enabled" in options:
             options += ("--cluster-standalone-port", str(self.front_port))
-        super().__init__(program, ["--metrics-port", str(self.page_port), "--slowlog-log-slower-than", "-1", *options], port=port)
+        super().__init__(program, ["--metrics-port", str(self.page_port), "--slowlog-log-slower-than", "-1", *options],
+                         config=config, port=port)
         self.address = f"127.0.0.1:{self.port}"
         self.url = f"http://127.0.0.1:{self.page_port}/"
 

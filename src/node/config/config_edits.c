@@ -181,6 +181,19 @@ void config_edits_supersede(struct config *config, const char *name) {
     config_edits_note_set(entry, NULL);
 }
 
+bool config_edits_copy_stamps(const struct config *config, struct file_stamps *stamps) {
+    const bool has_config_file = config->file[0] != '\0' && !config->has_read_pipe;
+    const bool has_aclfile = config->options->server.aclfile[0] != '\0';
+    file_stamps_free(stamps);
+    if (has_config_file) {
+        file_stamps_append(stamps, &config->stamps);
+    }
+    if (has_aclfile) {
+        file_stamps_append(stamps, &config->edits.users.stamps);
+    }
+    return has_config_file || has_aclfile;
+}
+
 /* Whether a restart or reload will change the option because of an edit. */
 static bool is_pending(const struct config_entry *entry) {
     const bool is_new =

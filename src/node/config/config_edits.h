@@ -19,9 +19,14 @@
 
 #include "core/access/users.h"
 #include "node/config/config.h"
+#include "node/config/file_stamps.h"
 
 /* Records that a command other than CONFIG SET has set the option, which must exist. */
 void config_edits_supersede(struct config *config, const char *name);
+
+/* Replaces STAMPS with those of the files as config_edits_list() last saw them. Returns false if
+ * the server has no file that it could read again. */
+bool config_edits_copy_stamps(const struct config *config, struct file_stamps *stamps);
 
 /* One row of CONFIG PENDING. */
 struct pending_edit {

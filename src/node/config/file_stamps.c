@@ -53,6 +53,11 @@ void file_stamps_copy(struct file_stamps *target, const struct file_stamps *sour
     target->is_uncertain = source->is_uncertain;
 }
 
+void file_stamps_append(struct file_stamps *target, const struct file_stamps *source) {
+    buffer_append_span(&target->records, buffer_span(&source->records));
+    target->is_uncertain |= source->is_uncertain || source->records.length == 0;
+}
+
 void file_stamps_free(struct file_stamps *stamps) {
     buffer_free(&stamps->records);
     stamps->is_uncertain = false;

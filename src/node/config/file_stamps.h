@@ -19,6 +19,8 @@ void file_stamps_add(struct file_stamps *stamps, const char *path);
 bool file_stamps_are_current(const struct file_stamps *stamps);
 /* Replaces the content of TARGET. */
 void file_stamps_copy(struct file_stamps *target, const struct file_stamps *source);
+/* Adds the files of SOURCE. If SOURCE is empty, TARGET is no longer current either. */
+void file_stamps_append(struct file_stamps *target, const struct file_stamps *source);
 /* Leaves an empty list. */
 void file_stamps_free(struct file_stamps *stamps);
 

@@ -30,6 +30,7 @@
 #include "node/server/option_changes.h"
 #include "node/server/overrides/server_overrides.h"
 #include "node/server/page/page.h"
+#include "node/server/page/page_edits.h"
 #include "node/server/persistence.h"
 #include "node/server/remote_setup.h"
 #include "node/server/server_users.h"
@@ -797,8 +798,10 @@ void server_wait(struct server *server) {
             tls_check_files(server->node.tls, clock_wall_ms());
             memory_limit_watch(server->memory_limit);
             cold_setup_watch(server);
+            page_edits_watch(web_edits(server->web), server);
         } else if (signal_number == SIGHUP) {
             reload(server);
+            page_edits_invalidate(web_edits(server->web));
         } else if (signal_number == SIGTERM || signal_number == SIGINT) {
             web_set_phase(server->web, WEB_STOPPING);
             if (shutdown_prepare(server, signal_number)) {

@@ -5,6 +5,7 @@
 #include "base/numbers.h"
 #include "base/units.h"
 #include "node/cluster/cluster.h"
+#include "node/server/page/page_edits.h"
 #include "node/server/page/page_message.h"
 #include "node/server/page/page_report.h"
 #include "node/server/web/web.h"
@@ -352,10 +353,15 @@ void page_receive(struct server *server, const struct raft_id *source, struct sp
 
 /* ---- flushes and configuration changes ---- */
 
+/* Records a change on the listener's thread. A new value of an option can supersede an edit. */
 static void send_change_run(void *owner, void *argument) {
     struct server *server = owner;
     atomic_fetch_sub(&server->web_changes_queued, 1);
-    page_changes_add(&web_page(server->web)->changes, argument, (uint64_t)clock_wall_ms());
+    const struct page_change *change = argument;
+    page_changes_add(&web_page(server->web)->changes, change, (uint64_t)clock_wall_ms());
+    if (change->kind == PAGE_CHANGE_OPTION) {
+        page_edits_invalidate(web_edits(server->web));
+    }
 }
 
 /* Passes a change to the listener's thread, if there is one. */
@@ -408,6 +414,7 @@ void page_take_survey(struct page *page, const struct survey *survey) {
     page_traffic_add(&page->traffic, &survey->tally, survey->taken_us / US_PER_MS);
     if (atomic_exchange(&page->server->web_users_are_stale, false)) {
         follow_users(page);
+        page_edits_invalidate(web_edits(page->server->web));
     }
     if (survey->map != NULL) {
         follow_cluster(page, (uint64_t)now_ms);

@@ -5,6 +5,7 @@
 #include "base/units.h"
 #include "core/cluster/map/map.h"
 #include "node/server/page/json.h"
+#include "node/server/page/page_edits.h"
 #include "node/server/web/web.h"
 #include "node/server/web/web_login.h"
 #include "node/snapshot/replication.h"
@@ -238,6 +239,16 @@ static void write_changes(const struct page_viewer *viewer, uint32_t samples, st
     page_changes_write(viewer->changes, &query, out);
 }
 
+/* Writes the pending edits, and has them renewed for the next report. A renewal would keep the main
+ * thread waiting for a stuck worker. */
+static void write_edits(const struct page_viewer *viewer, struct buffer *out) {
+    struct page_edits *edits = web_edits(viewer->server->web);
+    page_edits_write(edits, page_viewer_may(viewer, "config|pending"), out);
+    if (survey_stuck_ms(viewer->survey) == 0) {
+        page_edits_request(edits);
+    }
+}
+
 static void write_slow_command(void *context, const struct slow_command *command) {
     struct buffer *out = context;
     json_open(out, NULL, '{');
@@ -282,6 +293,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
         write_forwarding(survey, out);
         write_ordering_losses(survey, out);
         write_changes(viewer, samples, out);
+        write_edits(viewer, out);
         page_traffic_write(viewer->traffic, viewer->server->node.commands, out);
         if (page_viewer_may(viewer, "client|list")) {
             json_bool(out, "are_clients_pending", !survey->has_clients);

@@ -10,6 +10,7 @@
  *   flushes, configuration changes  INFO
  *   values of changed options       CONFIG GET
  *   names of changed users          ACL USERS
+ *   pending edits, invalid files    INFO; their names: CONFIG PENDING
  *   key patterns, largest keys      MEMORY PATTERNS; names as for that command
  *   slow commands                   SLOWLOG GET
  *   nodes, owners of slots, events  CLUSTER NODES

@@ -9,6 +9,7 @@
 #include "base/units.h"
 #include "node/server/metrics/disk_trend.h"
 #include "node/server/page/page.h"
+#include "node/server/page/page_edits.h"
 #include "node/server/page/page_letters.h"
 #include "node/server/web/exchanges.h"
 #include "node/server/web/web_login.h"
@@ -25,6 +26,7 @@ struct web_listener {
 struct web {
     struct inbox inbox;
     struct server *server;
+    struct page_edits *edits;
     struct mutex control_mutex; /* held while the thread is ended or started */
     struct mutex inbox_mutex;   /* of the next three */
     bool takes_messages;
@@ -182,6 +184,10 @@ struct disk_space web_shared_disk_space(struct web *web) {
     const struct disk_space space = web->shared_disk_space;
     mutex_unlock(&web->inbox_mutex);
     return space;
+}
+
+struct page_edits *web_edits(const struct web *web) {
+    return web->edits;
 }
 
 void web_set_phase(struct web *web, enum web_phase phase) {
@@ -366,6 +372,7 @@ struct web *web_new(struct server *server) {
     struct web *web = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*web));
     memset(web, 0, sizeof(*web));
     web->server = server;
+    web->edits = page_edits_new();
     mutex_init(&web->control_mutex, MUTEX_WEB_CONTROL);
     mutex_init(&web->inbox_mutex, MUTEX_WEB_INBOX);
     return web;
@@ -393,6 +400,7 @@ void web_free(struct web *web) {
         surveyor_free(web->surveyor);
         loop_free(web->loop);
     }
+    page_edits_free(web->edits);
     buffer_free(&web->bind);
     memory_free(web->shared_letters);
     mutex_destroy(&web->inbox_mutex);

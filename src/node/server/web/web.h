@@ -25,6 +25,7 @@
 
 struct disk_trend;
 struct page;
+struct page_edits;
 struct page_letters;
 
 /* Where the server is between its start and its end. */
@@ -57,6 +58,9 @@ void web_shared_letters(struct web *web, struct page_letters *letters);
 struct disk_space web_shared_disk_space(struct web *web);
 /* Sets the result of web_shared_letters(). On the thread. */
 void web_share_letters(struct web *web, const struct page_letters *letters);
+
+/* The pending edits of the configuration files. Any thread. */
+struct page_edits *web_edits(const struct web *web);
 
 /* For routes, on the thread. */
 struct page *web_page(const struct web *web);

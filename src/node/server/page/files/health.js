@@ -1,6 +1,7 @@
 // The verdict at the top: what is wrong now, and what the data would not survive.
 //
-// tarn-cluster check reports the same, in utils/tarn_cluster/findings.py and risk_notes.py. Change both sides together.
+// tarn-cluster check reports the same, in utils/tarn_cluster/findings.py, risk_notes.py and settings_pending.py.
+// Change both sides together.
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
@@ -227,6 +228,44 @@ function about(finding, members) {
 }
 
 /**
+ * The findings about edited files, by the states of CONFIG PENDING.
+ * @type {Record<string, Finding>}
+ */
+const EDIT_FINDINGS = {
+    "invalid": {
+        level: "warning",
+        title: "A node could not restart",
+        text: "A configuration file is missing, unreadable or invalid. Run tarn-server --check-config on that node's config file.",
+    },
+    "restart": { level: "note", title: "Configuration edits are pending a restart", text: "" },
+    "reload": { level: "note", title: "Configuration edits are pending a restart or reload", text: "Send SIGHUP to reload." },
+    "acl-load": { level: "note", title: "Edits of the ACL file are pending a restart or ACL LOAD", text: "" },
+};
+
+/**
+ * Reports the files that would prevent a restart, and the edits that await one. Nodes with the same edits share a finding.
+ * @param {Model} model
+ */
+function editFindings(model) {
+    return Object.entries(EDIT_FINDINGS).flatMap(([state, finding]) => {
+        /** @type {Map<string, Member[]>} */
+        const groups = new Map();
+        for (const member of model.members) {
+            const edits = member.report?.edits?.filter((edit) => edit.state === state) ?? [];
+            const names = edits.flatMap(({ kind, name }) => (name ? `${kind === "user" ? "user " : ""}${format.readable(name)}` : []));
+            const list = names.slice(0, NAMES_MAX).join(", ") + (names.length > NAMES_MAX ? " and more" : "");
+            if (edits.length > 0) {
+                groups.set(list, [...groups.get(list) ?? [], member]);
+            }
+        }
+        return [...groups].flatMap(([list, members]) => {
+            const text = `${list && `${state === "invalid" ? "File" : "Edited"}: ${list}. `}${finding.text}`;
+            return model.members.length === 1 ? { ...finding, text } : about({ ...finding, text }, members);
+        });
+    });
+}
+
+/**
  * The last sentences belong to the kinds that are counted, in their order. A sentence before them
  * tells that the node cannot write the cluster's own log.
  * @param {Model} model
@@ -381,6 +420,7 @@ export function judge(model) {
         const members = model.members.filter(({ report }) => report?.info && check.applies(report.info, report, model));
         findings.push(...(model.members.length === 1 ? members.map(() => check) : about(check, members)));
     }
+    findings.push(...editFindings(model));
     findings.sort((one, other) => LEVELS.indexOf(one.level) - LEVELS.indexOf(other.level));
     const subject = model.cluster === undefined ? "The server" : "The cluster";
     if (model.cluster?.weaknesses.includes("home_unreachable=1")) {

@@ -31,6 +31,8 @@ interface NodeReport {
     events?: { since_ms: number; list: NodeEvent[] };
     /** Older changes are omitted when few samples were requested. */
     changes?: NodeChange[];
+    /** The rows of CONFIG PENDING. The names need the permission for that command. */
+    edits?: { kind: "option" | "user" | "file"; state: string; name?: string }[];
     /** The node's entry in its own cluster-peers, or empty. */
     peer_name?: string;
     keys?: number;

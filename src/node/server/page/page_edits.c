@@ -1,0 +1,137 @@
+#include "node/server/page/page_edits.h"
+
+#include "base/memory.h"
+#include "node/config/config_edits.h"
+#include "node/config/parts.h"
+#include "node/server/overrides/user_overrides.h"
+#include "node/server/page/json.h"
+#include "node/worker/stop.h"
+
+struct row {
+    const char *kind; /* a literal, as is the state */
+    const char *state;
+    char *name;
+};
+
+struct edit_list {
+    struct buffer rows;
+};
+
+struct page_edits {
+    atomic_bool is_requested;
+    atomic_bool is_valid;
+    _Atomic(struct edit_list *) offered; /* passes to the thread that exchanges it */
+    struct edit_list *shown;             /* the listener's; NULL until the first list arrives */
+    /* The main thread's. */
+    bool has_files;
+    struct file_stamps stamps;
+};
+
+/* The arguments and the result of one visit to the workers. */
+struct renewal {
+    struct page_edits *edits;
+    struct server *server;
+    struct edit_list *list;
+    bool is_listed; /* false: the disk did not respond */
+};
+
+/* Returns the rows of a list, which may be NULL. */
+static struct row *rows_of(const struct edit_list *list, size_t *count) {
+    *count = list == NULL ? 0 : list->rows.length / sizeof(struct row);
+    return list == NULL ? NULL : (void *)list->rows.bytes;
+}
+
+/* Frees a list, which may be NULL. */
+static void list_free(struct edit_list *list) {
+    size_t count = 0;
+    struct row *rows = rows_of(list, &count);
+    for (size_t i = 0; i < count; i++) {
+        memory_free(rows[i].name);
+    }
+    if (list != NULL) {
+        buffer_free(&list->rows);
+        memory_free(list);
+    }
+}
+
+struct page_edits *page_edits_new(void) {
+    return memory_alloc_zeroed(sizeof(struct page_edits));
+}
+
+void page_edits_free(struct page_edits *edits) {
+    list_free(atomic_load(&edits->offered));
+    list_free(edits->shown);
+    file_stamps_free(&edits->stamps);
+    memory_free(edits);
+}
+
+void page_edits_invalidate(struct page_edits *edits) {
+    atomic_store(&edits->is_valid, false);
+}
+
+void page_edits_request(struct page_edits *edits) {
+    atomic_store(&edits->is_requested, true);
+}
+
+/* Adds an edit to the list, unless the list is full. */
+static void edit_found(void *context, const struct pending_edit *edit) {
+    struct edit_list *list = context;
+    if (list->rows.length / sizeof(struct row) < PAGE_EDITS_MAX ||
+        strcmp(edit->kind, "file") == 0) {
+        const struct row row = {
+            .kind = edit->kind, .state = edit->state, .name = memory_copy_string(edit->name)};
+        buffer_append(&list->rows, &row, sizeof(row));
+    }
+}
+
+/* Lists the edits while the workers are stopped. The config reader's thread reads the files. */
+static void renewal_run(void *context) {
+    struct renewal *renewal = context;
+    struct page_edits *edits = renewal->edits;
+    struct config *config = renewal->server->config;
+    struct users own;
+    user_overrides_copy_own(renewal->server, &own);
+    renewal->is_listed = config_edits_list(config, &own, edit_found, renewal->list);
+    users_free(&own);
+    edits->has_files = config_edits_copy_stamps(config, &edits->stamps);
+}
+
+void page_edits_watch(struct page_edits *edits, struct server *server) {
+    if (!atomic_exchange(&edits->is_requested, false)) {
+        return;
+    }
+    const bool was_valid = atomic_exchange(&edits->is_valid, true);
+    if (was_valid && (!edits->has_files || file_stamps_are_current(&edits->stamps))) {
+        return;
+    }
+    struct renewal renewal = {
+        .edits = edits, .server = server, .list = memory_alloc_zeroed(sizeof(struct edit_list))};
+    stop_visit(&server->node, renewal_run, &renewal);
+    if (renewal.is_listed) {
+        list_free(atomic_exchange(&edits->offered, renewal.list));
+    } else {
+        list_free(renewal.list);
+        page_edits_invalidate(edits);
+    }
+}
+
+void page_edits_write(struct page_edits *edits, bool shows_names, struct buffer *out) {
+    struct edit_list *offered = atomic_exchange(&edits->offered, NULL);
+    if (offered != NULL) {
+        list_free(edits->shown);
+        edits->shown = offered;
+    }
+    size_t count = 0;
+    const struct row *rows = rows_of(edits->shown, &count);
+    json_open(out, "edits", '[');
+    for (size_t i = 0; i < count; i++) {
+        json_open(out, NULL, '{');
+        json_text(out, "kind", rows[i].kind);
+        json_text(out, "state", rows[i].state);
+        if (shows_names) {
+            json_text(out, "name", rows[i].name);
+        }
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
