@@ -164,6 +164,7 @@ static void sample_replicas(uint64_t *sample, struct replication *replication) {
     memory_free(links);
 }
 
+/* Adds the sample of one period to the ring. */
 static void add_sample(struct page_history *history, const struct survey *survey,
                        const struct totals *now, double seconds) {
     const struct totals *before = &history->totals;
@@ -178,7 +179,9 @@ static void add_sample(struct page_history *history, const struct survey *survey
     sample[COLUMN_PERIOD] = history->period;
     sample[COLUMN_MEMORY_BYTES] = number_of(survey, "used_memory");
     sample[COLUMN_KEYS] = survey->tally.sums.keys;
-    sample[COLUMN_CLIENTS] = number_of(survey, "connected_clients");
+    /* connected_clients also counts replication links, which the table of clients does not list. */
+    sample[COLUMN_CLIENTS] =
+        atomic_load(&node->counters.clients) + atomic_load(&node->counters.sentinel_clients);
     sample[COLUMN_BLOCKED] = number_of(survey, "blocked_clients");
     sample[COLUMN_WORKERS] = node->worker_count;
     sample[COLUMN_IS_REPLICA] = node_shows_as_replica(node);
