@@ -249,6 +249,22 @@ static void write_edits(const struct page_viewer *viewer, struct buffer *out) {
     }
 }
 
+/* Writes the names of the nodes that cannot report their own. The serving node may lack them,
+ * because it keeps its old cluster-peers until it restarts. */
+static void write_unreachable_names(const struct page_viewer *viewer, struct buffer *out) {
+    const struct survey *survey = viewer->survey;
+    json_open(out, "unreachable_names", '{');
+    for (uint16_t i = 0; i < survey->map->nodes_count; i++) {
+        if (i != survey->myself &&
+            (!survey->peers[i].is_connected || survey->peers[i].is_suspected)) {
+            char id[MAP_ID_TEXT_BYTES];
+            const struct map_node *node = &survey->map->nodes[i];
+            json_text(out, map_id_format(id, node->id), page_name_of(viewer->names, node));
+        }
+    }
+    json_close(out, '}');
+}
+
 static void write_slow_command(void *context, const struct slow_command *command) {
     struct buffer *out = context;
     json_open(out, NULL, '{');
@@ -299,6 +315,9 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
             json_bool(out, "are_clients_pending", !survey->has_clients);
             write_clients(&survey->tally.clients, out);
         }
+    }
+    if (survey->map != NULL && page_viewer_may(viewer, "cluster|nodes")) {
+        write_unreachable_names(viewer, out);
     }
     if (survey->map != NULL && page_viewer_may(viewer, "cluster|slot-stats")) {
         page_history_write_slots(history, out);

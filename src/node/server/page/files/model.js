@@ -139,6 +139,15 @@ export class Memory {
     }
 
     /**
+     * Returns a node's name in its own cluster-peers or in that of another node, or else an empty string.
+     * @param {string} id
+     */
+    reportedName(id) {
+        return this.nodes.get(id)?.report.peer_name ||
+            ([...this.nodes.values()].map(({ report }) => report.unreachable_names?.[id]).find(Boolean) ?? "");
+    }
+
+    /**
      * @param {string} answer The body of GET /data.
      * @param {number} samples How many were asked for.
      * @returns {Model}
@@ -166,7 +175,7 @@ export class Memory {
         }
         const members = cluster.nodes.map((facts) => {
             // Until the serving node restarts, its cluster-peers lacks the nodes that were added later.
-            const name = readable(facts.peer_name || (this.nodes.get(facts.id)?.report.peer_name ?? ""));
+            const name = readable(facts.peer_name || this.reportedName(facts.id));
             const member = { ...this.member(facts.id, name || address(facts.host, facts.port)), facts };
             const isAway = facts.id !== own.id && !facts.is_reached && this.nodes.get(facts.id)?.misses !== 0;
             return isAway ? { ...member, report: undefined } : member;

@@ -35,6 +35,8 @@ interface NodeReport {
     edits?: { kind: "option" | "user" | "file"; state: string; name?: string }[];
     /** The node's entry in its own cluster-peers, or empty. */
     peer_name?: string;
+    /** The same for the nodes that this node cannot reach, by their IDs. */
+    unreachable_names?: Record<string, string>;
     keys?: number;
     volatile_keys?: number;
     commands?: CommandCounts[];
