@@ -122,6 +122,28 @@ class Agreement(PeersCase):
         wait_until("the web UI agrees", lambda: self.web_letters(third) == expected)
         self.assertNotIn("tarn_label", first.ask("INFO", "everything", port=first.standalone_port))
 
+    def test_other_subcommands_name_the_nodes_but_not_keys_or_values(self) -> None:
+        first = self.form()[0]
+        primary = next(peer for peer in self.peers if peer.info()["role"] == "master")
+        name, address = f"localhost:{primary.port}", f"127.0.0.1:{primary.port}"
+        for words in ("SET", address, 1), ("FLUSHALL",):
+            primary.ask(*words, port=primary.standalone_port)
+        self.assertIn("slots from localhost:", self.tool("backup", f"{self.root}/backup"))
+        self.assertIn(f"{name} retains history", self.tool("history"))
+        self.assertEqual(json.loads(self.tool("diff", "--before", "FLUSHALL", "--json"))["shards"][0]["node"], address)
+        for words in ("diff",), ("undo", "--yes"):
+            said = self.tool(*words, "--before", "FLUSHALL")
+            self.assertRegex(said, rf"(?m)^  {name}  .* before FLUSHALL")
+            self.assertRegex(said, rf"(?m)^shard +missing.*\n{name} +1 .*\n +missing: \"?{address}")
+        self.assertIn(f"--node 127.0.0.1:{first.port}", said)
+        self.assertIn(f"copied from {name}.", self.tool("users", "copy", address, "former", "--dry-run"))
+        with open(first.config, "a", encoding="utf-8") as file:
+            file.write("timeout 330\n")
+        primary.ask("CONFIG", "SET", "proc-title-template", address)
+        said = self.tool("config", "get", "proc-title-template")
+        self.assertRegex(said, rf"{name}: \"?{address}")
+        self.assertRegex(said, r"pending restart or reload \(SIGHUP\) on (localhost:\d+(, )?){3}: timeout")
+
     def test_a_failed_node_keeps_its_name_and_one_host_is_a_note(self) -> None:
         first, _, third = self.form()
         self.assertRegex(self.tool("check"), r"Note: the loss of one host would stop a shard: .*\nNo other problems")

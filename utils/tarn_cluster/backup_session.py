@@ -18,6 +18,7 @@ from .cluster import Cluster
 from .command_line import NOT_FINISHED, Declined, Parser, checked, find_access
 from .effort import Amount
 from .endpoint import Login, parse_endpoint_loosely
+from .labels import Names
 from .link import Access, Address, Link, NodeError, PasswordError
 from .node import count_text
 from .screen import watch
@@ -79,6 +80,7 @@ class BackupSession:
     def __init__(self, args: argparse.Namespace, console: Console, servers: Cluster) -> None:
         self._args = args
         self._console = console
+        self._names = Names(servers.nodes.values())
         self._origin = origin_of(servers)
         hours = ALERT_HOURS_DEFAULT if args.keep and args.alert_after is None else args.alert_after
         self._status = BackupStatus(servers, None if hours is None else math.ceil(hours * 3600))
@@ -103,7 +105,7 @@ class BackupSession:
         if any(source.survivor for source in job.sources):
             self._say("A primary was down, so this backup replaces no older one, and the metrics do not count it.")
             return 0
-        self._say(*self._status.report_success())
+        self._say(*map(self._names, self._status.report_success()))
         if not self._series or self._args.keep == KEEP_ALL:
             return 0
         try:

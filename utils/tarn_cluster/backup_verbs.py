@@ -19,6 +19,7 @@ from .cluster import Cluster
 from .command_line import NOT_FINISHED, agreed
 from .compression import target_warnings
 from .effort import Amount, measure_echo, plan_text, size_text
+from .labels import Names
 from .link import Access, NodeError
 from .local_server import find_program, find_snapshot_tool
 from .node import brief_ranges, count_text, printable
@@ -58,13 +59,14 @@ class BackupRun:
         session = BackupSession(self.args, self.console, read_servers(self.args.node, self.access) if is_single_tarn else cluster)
         job = Backup(cluster, session.location, sources(cluster, self.args.allow_stale))
         if not cluster.is_single:
-            self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}" for source in job.sources))
+            self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].label}" for source in job.sources))
         total = sum(source.nodes[-1].data_bytes("used_memory_dataset") for source in job.sources)
         self.say(f"About {size_text(total)} in memory; the files may be smaller.")
         self.say(*(_stale_warning(source.slots, source.survivor.copy.is_in_sync) for source in job.sources if source.survivor))
         seconds = session.run(job)
         origin = self.args.node if cluster.is_single else count_text(len(job.sources), "shard")
-        self.say(*job.notes, f"Saved {size_text(job.done.bytes)} from {origin} to {session.location} in {seconds:.1f} s."
+        self.say(*map(Names(cluster.nodes.values()), job.notes),
+                 f"Saved {size_text(job.done.bytes)} from {origin} to {session.location} in {seconds:.1f} s."
                  + ("" if cluster.is_single else
                     " Each file is a consistent snapshot of one shard, taken at a different time."))
         return session.finish(job)
@@ -102,7 +104,8 @@ class BackupRun:
                  f"The {target} has {count_text(keys, 'key')}. Keys that are also in the backup "
                  + ("are overwritten." if self.args.replace else "keep their current values; use --replace to "
                     "overwrite them."), *config_lines)
-        self.say(*target_warnings("the source of the backup", shards[0].saved_bytes, cluster.nodes.values()))
+        names = Names(cluster.nodes.values())
+        self.say(*map(names, target_warnings("the source of the backup", shards[0].saved_bytes, cluster.nodes.values())))
         if wishes.slots != ALL_SLOTS:
             self.say(f"Only the keys of slots {brief_ranges(wishes.slots)} are restored, and no functions.")
         is_agreed = agreed(self.args)
@@ -114,10 +117,10 @@ class BackupRun:
             return 0
         seconds = watch(self.console, job, total, "Stopping after the current batch of keys.")
         job.verify()
-        self.say(f"{count_text(job.restored, 'key')} restored in {seconds:.1f} s.", *job.problems, *job.notes)
+        self.say(f"{count_text(job.restored, 'key')} restored in {seconds:.1f} s.", *map(names, [*job.problems, *job.notes]))
         self._list_kept(job, target, wishes)
         if config:
-            self.say(*["Users and options were not restored."] if job.stop.is_set() else config.apply())
+            self.say(*["Users and options were not restored."] if job.stop.is_set() else map(names, config.apply()))
         if job.problems:
             self.say(f"The {target} may lack part of the backup: see above.")
         return NOT_FINISHED if job.stop.is_set() or job.problems or config and config.problems else 0

@@ -6,10 +6,11 @@ from __future__ import annotations
 import argparse
 import json
 import os
-from typing import Any, Dict, List, NamedTuple, Optional, Sequence, Set, Tuple
+from typing import Any, Callable, Dict, List, NamedTuple, Optional, Sequence, Set, Tuple
 
 from .command_line import NOT_FINISHED
 from .key_file import key_text, read_keys
+from .labels import Names
 from .link import Address, NodeError, Word
 from .node import Node, count_text, printable
 from .times import moment_text
@@ -67,7 +68,8 @@ class KeyHistory:
         if args.event:
             self._words += ["EVENT", os.fsencode(args.event)]
 
-    def show(self, shards: Sequence[Sequence[Node]], is_short: bool) -> int:
+    def show(self, shards: Sequence[Sequence[Node]], is_short: bool, names: Names,
+             say: Callable[..., None]) -> int:
         """Prints the changes, and returns the exit code. A shard is the list of Shards.logs_of()."""
         results = self._jobs.each(self._read_shard, shards)
         problems = [str(result) for result in results if isinstance(result, NodeError)]
@@ -81,7 +83,7 @@ class KeyHistory:
                               "problems": problems}, indent=2))
         else:
             shown = changes[-SHOWN_CHANGES_MAX:] if is_short else changes
-            lines = [*_change_lines(shown, len(shards) > 1), self._reach_text(shards)]
+            lines = [*_change_lines(shown, len(shards) > 1, names), self._reach_text(shards)]
             if len(shown) < len(changes):
                 lines.append(f"Showing the latest of {len(changes):,} changes. Redirect the output to a pipe or a file "
                              "to list all of them.")
@@ -89,7 +91,7 @@ class KeyHistory:
                 until = moment_text(max(shard.changes[0].time_ms for shard in found if shard.dropped))
                 lines.append(f"Not listed: {count_text(dropped, 'older change')}. Narrow the search with --until "
                              f"{until} or --event del.")
-            self._jobs.say("\n".join([*lines, *(f"Warning: changes may be missing: {text}" for text in problems)]))
+            say(*lines, *(f"Warning: changes may be missing: {names(text)}" for text in problems))
         return NOT_FINISHED if problems else 0
 
     def _reach_text(self, shards: Sequence[Sequence[Node]]) -> str:
@@ -129,11 +131,12 @@ def _merge(lists: Sequence[Found]) -> List[Change]:
     return sorted(changes, key=lambda change: change.time_ms)
 
 
-def _change_lines(changes: Sequence[Change], names_nodes: bool) -> List[str]:
+def _change_lines(changes: Sequence[Change], names_nodes: bool, names: Names) -> List[str]:
+    """Returns a table of the changes, and a hint on how to undo them."""
     if not changes:
         return ["No matching changes were found."]
     rows = [("just before", "node", "db", "event", "change"),
-            *((moment_text(change.time_ms - 1), str(change.node), str(change.database), change.event or "-",
+            *((moment_text(change.time_ms - 1), names(str(change.node)), str(change.database), change.event or "-",
                _change_text(change)) for change in changes)]
     is_shown = (True, names_nodes, any(change.database for change in changes), True, True)
     lines = table_lines([[cell for cell, shown in zip(row, is_shown) if shown] for row in rows], ())

@@ -105,7 +105,7 @@ class Overrides:
             if value is not None:
                 hidden.setdefault(value, Variant(value, [])).nodes.append(report.node)
         return [f"    cluster override: {'deleted' if override.value is None else setting.text_of(override)}",
-                *(f"    hides the configuration of {named(node.address for node in variant.nodes)}: "
+                *(f"    hides the configuration of {named(node.label for node in variant.nodes)}: "
                   f"{setting.text_of(variant)}" for variant in hidden.values())]
 
     def split(self, commands: Sequence[Command]) -> Tuple[List[Command], List[Command]]:

@@ -47,12 +47,17 @@ class SettingsRun:
         self.cluster = read_settings(read_servers(args.node, access, counts_slots=False))
         self.nodes = sorted(self.cluster.nodes.values(), key=lambda node: node.address)
         self.overrides = Overrides(self.cluster)
+        self._names = Names(self.nodes)
         self._changes_login = False
         self._new_links: Dict[str, Link] = {}       # to the nodes that already have the new requirepass, by ID
 
     def say(self, text: str) -> None:
         """A line for the user."""
         self.console.print(text, soft_wrap=True)
+
+    def _say_named(self, text: str) -> None:
+        """Prints a line in which nodes have their names. The line must not contain the value of an option."""
+        self.say(self._names(text))
 
     def config(self) -> int:
         """Shows, sets or resets options."""
@@ -73,7 +78,7 @@ class SettingsRun:
             is_known = any(name in (node.options or ()) for node in self.nodes)
             self.say(f"{shown(name)} will be set to {option_text(name, value) if is_known else 'the given value'}.")
         for line in option_warnings(self.cluster, dict(pairs)):
-            self.say(line)
+            self._say_named(line)
         self._check_capacity(dict.fromkeys(self.cluster.nodes, dict(pairs)))
         kinds = (OPTION, USER) if "requirepass" in dict(pairs) else (OPTION,)
         return self._change([("CONFIG", "SET", *(word for pair in pairs for word in pair))], kinds)
@@ -97,8 +102,9 @@ class SettingsRun:
         """Announces the risks of these options, by node ID, and the nodes whose data would not fit. Refuses a harmful
         eviction without --force."""
         for line in option_risks(self.cluster, options):
-            self.say(line)
-        announce(option_shortages(self.cluster, options), self.say, self.args.force, "Delete keys first, or choose higher limits.")
+            self._say_named(line)
+        announce(option_shortages(self.cluster, options), self._say_named, self.args.force,
+                 "Delete keys first, or choose higher limits.")
 
     def _prepare_password(self, password: str) -> None:
         """Logs in to the nodes where an earlier run has set this requirepass. Refuses a change that needs an override."""
@@ -150,7 +156,7 @@ class SettingsRun:
         if not self.args.action:
             self._show_overrides(kind, [setting.name for setting in settings])
         for note in (*pending_notes(self.cluster), *requirepass_warnings(self.cluster)):
-            self.say(note)
+            self._say_named(note)
         for node in silent:
             self.say("Not compared: " + Names([node])(node.problem or f"{node.address} rejected {READ_COMMANDS[kind]}"))
         return DIFFERENT if silent or settings and not self.args.action else 0
@@ -195,7 +201,7 @@ class SettingsRun:
     def _check_lockout(self, changes: Callable[[Node], Mapping[str, Rules]]) -> None:
         """Warns if these changed users of each node leave no administrator."""
         for line in lockout_warnings(self.nodes, changes):
-            self.say(line)
+            self._say_named(line)
 
     def _plan_rules(self, name: str, *given: str) -> List[Command]:
         """An override adds the rules to the user of one node. Otherwise each node adds them to its own."""
@@ -206,7 +212,7 @@ class SettingsRun:
         self._show_setting(setting)
         self.say(f"{shown(name)} will be updated with these ACL rules: {' '.join(map(rule_text, rules))}")
         if len(setting.variants) > 1 and "reset" not in rules and self.overrides.writers:
-            self.say(f"These rules are added to those on {self.overrides.writers[0].address}, and all nodes get the "
+            self.say(f"These rules are added to those on {self.overrides.writers[0].label}, and all nodes get the "
                      "result. Start with the rule `reset` to replace all rules.")
         elif len(setting.variants) > 1 and "reset" not in rules:
             self.say("Each node adds these rules to the user's existing rules, so the user may still differ between "
@@ -245,7 +251,7 @@ class SettingsRun:
             if name not in model.users:
                 raise NodeError(f"{model.address} has no user {shown(name)}")
             self._show_setting(setting_of(self.nodes, USER, name))
-            self.say(f"The rules and passwords of {shown(name)} will be copied from {model.address}.")
+            self.say(f"The rules and passwords of {shown(name)} will be copied from {model.label}.")
         copied = {name: rules_of(model.users[name]) for name in names}
         self._check_lockout(lambda _: copied)
         return [user_command(name, model.users[name]) for name in names]
@@ -266,7 +272,7 @@ class SettingsRun:
         configured = {name: max((row.hidden or "0" for row in self.overrides.rows(kind, name)), key=int)
                       for name in found if kind == OPTION and name in QUORUM_OPTIONS}
         for line in option_warnings(self.cluster, configured):
-            self.say(line)
+            self._say_named(line)
         hidden = {name: self.overrides.hidden_values(kind, name) for name in found}
         if kind == USER:
             self._check_lockout(lambda node: {name: rules_of(values.get(node.id)) for name, values in hidden.items()})
@@ -314,7 +320,7 @@ class SettingsRun:
         for node in self.nodes:
             if node.problem:
                 how = f", with --node {node.address} and logged in with the old password" if self._changes_login else ""
-                self.say(f"{node.problem.rstrip('.')}. Repeat this command when that node is back{how}.")
+                self.say(f"{Names([node])(node.problem).rstrip('.')}. Repeat this command when that node is back{how}.")
         fleeting = [node.label for node in nodes if not can_store(node, kinds)]
         if fleeting:
             self.say(f"These nodes have no config file, so the change lasts only until a restart: {named(fleeting)}")
@@ -335,7 +341,7 @@ class SettingsRun:
                 if not changed:
                     raise
                 failed += 1
-                self.say(f"{error}.")
+                self._say_named(f"{error}.")
         self.say(f"Changed on {changed} of {count_text(len(self.nodes), 'node')}, and stored on {stored}.")
         if stored < len(self.nodes):
             self._warn_unsaved(len(self.nodes) - stored)

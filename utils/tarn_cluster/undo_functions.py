@@ -56,7 +56,8 @@ class Functions:
 
     def lines(self) -> List[str]:
         """A line for each library that is different now."""
-        lines = [f"{row['node']}  library {row['library']}: {row['kind']}" for row in self.rows()]
+        lines = [f"{self._owner(past).label}  library {printable(name)}: {kind}"
+                 for past, found in zip(self._pasts, self._found) for name, kind in found.items()]
         return lines if lines or not self._slots else ["No function libraries have changed."]
 
     def rows(self) -> List[Dict[str, Any]]:

@@ -25,7 +25,7 @@ class FormerLog(Node):
 def former_logs(nodes: Iterable[Node]) -> List[FormerLog]:
     """The former logs that these nodes list in INFO."""
     return [FormerLog(f"{node.id}-{line['id']}", node.address, node.bus_port, node.flags, "", (), {}, {},
-                      info={**node.info, EARLIEST: line["earliest_ms"]},
+                      info={**node.info, EARLIEST: line["earliest_ms"]}, name=node.name,
                       left_ms=int(line["id"]), history=line["history"], end=int(line["end"]))
             for node in nodes for line in node.lines("tarn_undo_former")]
 

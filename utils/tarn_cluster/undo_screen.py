@@ -6,6 +6,7 @@ from typing import Any, Callable, Collection, Dict, List, Mapping, Sequence, Set
 
 from .effort import time_text
 from .key_file import key_text
+from .labels import Names
 from .link import Address
 from .node import Node, count_text, slot_ranges
 from .times import moment_text
@@ -53,9 +54,9 @@ def _reach_text(logs: Sequence[Node]) -> str:
     first, oldest = logs[0], logs[-1]
     reach = f"retains history since {moment_text(oldest.number(EARLIEST))}"
     if isinstance(first, FormerLog):
-        return f"The shard that {first.address} left at {moment_text(first.left_ms)} {reach}"
-    return (f"{first.address} {reach} ({time_text(oldest.number('tarn_undo_reach_seconds'))})"
-            + (f", using the WAL of {oldest.address}" if oldest is not first else ""))
+        return f"The shard that {first.label} left at {moment_text(first.left_ms)} {reach}"
+    return (f"{first.label} {reach} ({time_text(oldest.number('tarn_undo_reach_seconds'))})"
+            + (f", using the WAL of {oldest.label}" if oldest is not first else ""))
 
 
 def _chosen(rows: Sequence[Row], size: Callable[[Row], int]) -> List[Row]:
@@ -87,14 +88,14 @@ def plan_lines(goal: Goal, steps: Sequence[Step]) -> List[str]:
     counted = {step.moment.note for step in steps if step.source is step.owner}
     for step in steps:
         if step.source is not step.owner:
-            lines.append(f"  {step.owner.address}  reads the history of {slots_text(step.slots)} from "
-                         f"{step.source.address}"
+            lines.append(f"  {step.owner.label}  reads the history of {slots_text(step.slots)} from "
+                         f"{step.source.label}"
                          + (" (WAL of its former shard)" if isinstance(step.source, FormerLog) else "")
                          + (f": {_moment_text(goal, step.moment, step.moment.note not in counted)}"
                             if goal.command else ""))
             counted.add(step.moment.note)
         elif goal.command:
-            lines.append(f"  {step.owner.address}  {_moment_text(goal, step.moment)}")
+            lines.append(f"  {step.owner.label}  {_moment_text(goal, step.moment)}")
     lacks_note = goal.command and any(not step.moment.note for step in steps)
     if goal.keeps_newer:
         end = moment_text(goal.until_ms) if goal.until_ms else f"the {goal.command}"
@@ -119,12 +120,12 @@ def _moment_text(goal: Goal, moment: Moment, shows_keys: bool = True) -> str:
             + f" from {_client_text(note)}, user {note.user}")
 
 
-def tally_lines(tallies: Mapping[Address, Tally], shows_samples: bool) -> List[str]:
+def tally_lines(tallies: Mapping[Address, Tally], shows_samples: bool, names: Names) -> List[str]:
     """The numbers of each shard, with some keys of each kind."""
     shards = sorted(tallies.items())
     kinds = [kind for kind in KINDS if kind in DIFFERENT or any(tally.counts[kind] for _, tally in shards)]
     head, *rows = table_lines([("shard", *(kind.replace("_", " ") for kind in kinds)),
-                               *((str(address), *(f"{tally.counts[kind]:,}" for kind in kinds))
+                               *((names(str(address)), *(f"{tally.counts[kind]:,}" for kind in kinds))
                                  for address, tally in shards)], range(1, len(kinds) + 1))
     lines = [head]
     for row, (_, tally) in zip(rows, shards):

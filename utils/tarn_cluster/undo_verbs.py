@@ -8,7 +8,7 @@ import os
 import re
 import sys
 from contextlib import suppress
-from typing import Dict, FrozenSet, Iterable, List, Sequence, Tuple
+from typing import Dict, FrozenSet, Iterable, List, Mapping, Sequence, Tuple
 
 from rich.console import Console
 
@@ -18,6 +18,7 @@ from .backup_session import BackupSession
 from .command_line import NOT_FINISHED, agreed
 from .effort import Amount, size_text
 from .key_file import key_text, read_keys
+from .labels import Names
 from .link import Access, NodeError
 from .node import Node, count_text
 from .plan import ANCHOR, SLOTS
@@ -54,9 +55,9 @@ class UndoRun:
         self.console = console
         if args.json:
             console.file = sys.stderr
-        self.jobs = UndoJobs(access, self.say)
+        self.jobs = UndoJobs(access, self._say_named)
         self.shards = Shards(args.node, access)
-        self.shards.wait_for_joiners(self.say)
+        self.shards.wait_for_joiners(self._say_named)
         self._warnings: List[str] = []  # about clocks
         self._clocks: List[Clock] = []  # as read last
         if self.shards.is_single and self.shards.primaries[0].address != args.node:
@@ -66,6 +67,19 @@ class UndoRun:
         """Lines for the user."""
         if lines:
             self.console.print("\n".join(lines), soft_wrap=True)
+
+    @property
+    def _names(self) -> Names:
+        """The names of the nodes as they were read last."""
+        return Names(self.shards.cluster.nodes.values())
+
+    def _say_named(self, *lines: str) -> None:
+        """Prints lines in which nodes have their names. The lines must not contain keys, which can look like addresses."""
+        self.say(*map(self._names, lines))
+
+    def _left_lines(self, left: Mapping[int, str], words: str) -> List[str]:
+        """Explains why slots were skipped, with the names of the nodes."""
+        return list(map(self._names, left_lines(left, words)))
 
     # ---- the verbs ----
 
@@ -85,7 +99,8 @@ class UndoRun:
             check_patterns((node for logs in shards for node in logs), self.args.match)
             until = self.args.until
             until_ms = check_past(time_of(until, now_ms), now_ms) if until and not until.is_now else None
-            return key_history.KeyHistory(self.jobs, self.args, since_ms, until_ms).show(shards, self.console.is_terminal)
+            return key_history.KeyHistory(self.jobs, self.args, since_ms, until_ms).show(
+                shards, self.console.is_terminal, self._names, self.say)
 
         def read(logs: Sequence[Node]) -> History:
             if not has_past(logs[0]):
@@ -102,9 +117,9 @@ class UndoRun:
         else:
             for logs, history in found:
                 self.say(*history_lines(logs, history, self.console.is_terminal) if isinstance(history, History)
-                         else [str(history)], "")
-            self.say(*self._warnings, f"The current time is {moment_text(now_ms)}. Pass any of these times to diff "
-                                      "--at or undo --to.")
+                         else [self._names(str(history))], "")
+            self._say_named(*self._warnings, f"The current time is {moment_text(now_ms)}. Pass any of these times to diff "
+                                             "--at or undo --to.")
         return 0 if all(isinstance(history, History) for _, history in found) else NOT_FINISHED
 
     def diff(self) -> int:
@@ -112,13 +127,13 @@ class UndoRun:
         choice, goal = self._read_wish()
         functions = self._read_functions(goal)
         if self.args.only_functions:
-            self.say(*self._check_clocks(goal, _nodes_of(functions.steps)))
+            self._say_named(*self._check_clocks(goal, _nodes_of(functions.steps)))
             return functions.diff_alone(self.args.json)
         compared = Pass("DIFF", self.jobs, self.shards, goal, choice)
         self._warnings += self._check_clocks(goal, _nodes_of([*compared.steps, *functions.steps]))
         if not self.args.json:
             self.say(f"Comparing {self._choice_text(choice)} with the data as of {_goal_text(goal)}.",
-                     *plan_lines(goal, compared.steps), *self._warnings)
+                     *plan_lines(goal, compared.steps), *map(self._names, self._warnings))
         self._compare(compared)
         if self.args.json:
             libraries = {"libraries": functions.rows()} if self.args.functions else {}
@@ -128,7 +143,7 @@ class UndoRun:
             count = compared.count(*DIFFERENT)
             self.say(f"Different now: {count_text(count, 'key')}." if count else
                      f"No key is different now{', apart from newer ones' if goal.keeps_newer else ''}.",
-                     *self._remarks(compared), *left_lines(compared.left, "Not compared:"), *functions.lines())
+                     *self._remarks(compared), *self._left_lines(compared.left, "Not compared:"), *functions.lines())
         return NOT_FINISHED if compared.left else 0
 
     def undo(self) -> int:
@@ -141,8 +156,8 @@ class UndoRun:
         first = Pass("DIFF" if asks else "APPLY", self.jobs, self.shards, goal, choice)
         self._warnings += self._check_clocks(goal, _nodes_of([*first.steps, *functions.steps]))
         self.say(f"This restores {self._choice_text(choice)} to {_goal_text(goal)}.",
-                 *plan_lines(goal, first.steps), *self._warnings, *left_lines(first.left, "Warning: skipping"),
-                 *functions.lines())
+                 *plan_lines(goal, first.steps), *map(self._names, self._warnings),
+                 *self._left_lines(first.left, "Warning: skipping"), *functions.lines())
         if not asks:
             if not goal.keeps_newer:
                 self.say(NEWER_WARNING.format(_keep_options(goal)))
@@ -150,8 +165,9 @@ class UndoRun:
         known = set(first.left)
         self._compare(first)
         self._show_difference(first)
-        self.say(*self._remarks(first), *left_lines({slot: reason for slot, reason in first.left.items() if slot not in known},
-                                               "Warning: not compared:"))
+        self.say(*self._remarks(first),
+                 *self._left_lines({slot: reason for slot, reason in first.left.items() if slot not in known},
+                                   "Warning: not compared:"))
         if not first.count(*DIFFERENT, "no_room") and not functions.are_different:
             self.say(f"There is nothing to undo{' in the other slots' if first.left else ''}.")
             return NOT_FINISHED if first.left else 0
@@ -169,7 +185,7 @@ class UndoRun:
         """The same for the libraries of functions alone."""
         self._warnings += self._check_clocks(goal, _nodes_of(functions.steps))
         self.say(f"This restores the function libraries to {_goal_text(goal)}. No keys are changed.",
-                 *plan_lines(goal, functions.steps), *self._warnings, *functions.lines())
+                 *plan_lines(goal, functions.steps), *map(self._names, self._warnings), *functions.lines())
         if not functions.are_different or not agreed(self.args):
             return 0
         self.shards.read_again()
@@ -182,10 +198,10 @@ class UndoRun:
         goal = self._read_goal(self.shards.owners(frozenset(range(SLOTS))))
         job = MomentBackup(self.jobs, self.shards, goal, session.location)
         self._warnings += self._check_clocks(goal, (node for source in job.sources for node in source.nodes))
-        self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}" for source in job.sources),
-                 *self._warnings)
+        self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].label}" for source in job.sources),
+                 *map(self._names, self._warnings))
         seconds = session.run(job)
-        self.say(*job.notes,
+        self.say(*map(self._names, job.notes),
                  f"Saved {size_text(job.done.bytes)} from {count_text(len(job.sources), 'shard')} to "
                  f"{session.location} in {seconds:.1f} s. The backup contains the data as of "
                  f"{moment_text(goal.time_ms)}.",
@@ -252,7 +268,7 @@ class UndoRun:
         by_time = [node for node in nodes if not goal.moment_at(node).note]
         noted = [node for node in nodes if goal.moment_at(node).note]
         if by_time and (are_skewed(self._clocks) or is_ambiguous(self.jobs, noted, goal.time_ms)):
-            self.say(*self._warnings)
+            self._say_named(*self._warnings)
             raise NodeError(f"the recovery point of {by_time[0].address} is ambiguous: a clock is or was wrong, and that "
                             f"node has no {goal.command} at {moment_text(goal.time_ms)}. Select one shard at a time "
                             "with --shard NODE, or use --to")
@@ -329,7 +345,7 @@ class UndoRun:
         if choice.database is not None:
             text += f" in database {choice.database}"
         if self.args.shard or self.shards.is_single:
-            text += f" on {self.shards.owners(choice.slots)[0].address}"
+            text += f" on {self.shards.owners(choice.slots)[0].label}"
         return text
 
     def _command_text(self, choice: Choice, *moment: str) -> str:
@@ -362,7 +378,7 @@ class UndoRun:
 
     def _show_difference(self, compared: Pass) -> None:
         if compared.count(*KINDS):
-            self.say(*tally_lines(compared.tallies, True))
+            self.say(*tally_lines(compared.tallies, True, self._names))
 
     def _show_consequences(self, compared: Pass, goal: Goal) -> None:
         """Tells what the undo will do to the keys that differ."""
@@ -411,13 +427,13 @@ class UndoRun:
         lacks_functions = functions.are_different and not self._apply_functions(functions)
         seconds = self._watch(work, "Canceling the undo jobs.")
         if work.count(*KINDS):
-            self.say(*tally_lines(work.tallies, self.args.yes))
+            self.say(*tally_lines(work.tallies, self.args.yes, self._names))
         if work.count(*DIFFERENT):
             self.say(f"{count_text(work.count('missing'), 'key')} recreated, {work.count('changed'):,} overwritten and "
                      f"{work.count('added'):,} removed in {seconds:.1f} s.")
         if not work.is_counted:
             self.say("These counts may be too low, because the connection to a node was lost during the undo.")
-        self.say(*self._remarks(work), *left_lines(work.left, "Not undone:"))
+        self.say(*self._remarks(work), *self._left_lines(work.left, "Not undone:"))
         is_half = lacks_functions or work.stop.is_set() or work.count("no_room") > 0 \
             or any(not reason.startswith((NO_SOURCE, NO_MARKS)) for reason in work.left.values())
         if is_half:
