@@ -237,6 +237,11 @@ const EDIT_FINDINGS = {
         title: "A node could not restart",
         text: "A configuration file is missing, unreadable or invalid. Run tarn-server --check-config on that node's config file.",
     },
+    "too-small": {
+        level: "warning",
+        title: "An edited limit is below 1 MiB",
+        text: "It probably lacks a percent sign or a unit. Correct the config file before a reload or restart.",
+    },
     "restart": { level: "note", title: "Configuration edits are pending a restart", text: "" },
     "reload": { level: "note", title: "Configuration edits are pending a restart or reload", text: "Send SIGHUP to reload." },
     "acl-load": { level: "note", title: "Edits of the ACL file are pending a restart or ACL LOAD", text: "" },
