@@ -570,7 +570,7 @@ START_TEST(a_slow_reader_has_not_stalled) {
     send_repeated(stalled, "EVAL_RO \"return ('y'):rep(1e7)\" 0\r\n", 1);
     while (info(client, "evicted_clients") == 0) {
         ck_assert_int_gt(recv(slow->fd, bytes, sizeof(bytes), 0), 0);
-        usleep(25000);
+        usleep(25000); /* pacing */
     }
     for (long long received = 0; received < 20 * MIB;) {
         const ssize_t count = recv(slow->fd, bytes, sizeof(bytes), 0);
