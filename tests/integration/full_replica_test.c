@@ -8,7 +8,8 @@
 #define LACKS_SPACE "-MISCONF A replica that the write quorum needs is out of disk space."
 #define REPLICA_OPTIONS "--rdbcompression no --log-segment-size 1mb"
 
-enum shortage { DISK_IS_FILLED, LOG_IS_AT_MAX };
+/* With SNAPSHOT_CANNOT_FIT, the data outgrows the reserve before the disk is filled. */
+enum shortage { DISK_IS_FILLED, SNAPSHOT_CANNOT_FIT, LOG_IS_AT_MAX };
 
 /* A primary whose write quorum needs its only replica, which has a small disk. */
 struct pair {
@@ -40,7 +41,13 @@ static bool pair_start(struct pair *pair, enum shortage shortage) {
     redisFree(to_replica);
     expect_soon(pair->client, "+OK", "SET first 1");
     EXPECT(pair->client, ":3", "RPUSH queue a b c");
-    if (shortage == DISK_IS_FILLED) {
+    if (shortage == SNAPSHOT_CANNOT_FIT) {
+        server_expect_log(&pair->replica, "Background saving terminated with success");
+        while (pair->keys < 48) {
+            (void)write_key(pair, pair->client);
+        }
+    }
+    if (shortage != LOG_IS_AT_MAX) {
         fill_disk(&pair->place, "others");
     } else {
         place_size(&pair->place, MS_REMOUNT, (size_t)44 << 20);
@@ -133,7 +140,7 @@ END_TEST
 
 START_TEST(a_replica_with_a_full_disk_stops_and_starts_again) {
     struct pair pair;
-    if (!pair_start(&pair, DISK_IS_FILLED)) {
+    if (!pair_start(&pair, SNAPSHOT_CANNOT_FIT)) {
         return;
     }
     pair_fill(&pair);
@@ -156,7 +163,7 @@ END_TEST
 
 START_TEST(a_backup_learns_that_the_server_lacks_disk_space) {
     struct pair pair;
-    if (!pair_start(&pair, DISK_IS_FILLED)) {
+    if (!pair_start(&pair, SNAPSHOT_CANNOT_FIT)) {
         return;
     }
     pair_fill(&pair);
