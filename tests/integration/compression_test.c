@@ -285,6 +285,7 @@ START_TEST(unread_replies_that_exceed_maxmemory_evict_nothing) {
     struct cache cache = cache_start(_i, NULL);
     add_bitmaps(&cache, BITMAPS);
     redisContext *reader = server_connect(&cache.server);
+    EXPECT(reader, "+OK", "CLIENT NO-EVICT ON"); /* The pipeline would otherwise be held. */
 
     for (int i = 0; i < BITMAPS; i++) {
         redisAppendCommand(reader, "GET bits:%d", i);
