@@ -83,9 +83,11 @@ static void compare_node(const struct comparison *maps, uint16_t index) {
     char letter[PAGE_LETTER_TEXT_BYTES];
     if (former == NULL) {
         note("join", maps, "%s joined the cluster", address.text);
-    } else if (node->has_failed && !former->has_failed) {
+    }
+    const bool had_failed = former != NULL && former->has_failed;
+    if (node->has_failed && !had_failed) {
         note("failure", maps, "%s went down", address.text);
-    } else if (!node->has_failed && former->has_failed) {
+    } else if (!node->has_failed && had_failed) {
         note("return", maps, "%s came back", address.text);
     }
     if (!map_is_primary(maps->after, index) &&

@@ -182,6 +182,16 @@ START_TEST(each_change_is_one_event_and_a_move_adds_up) {
 }
 END_TEST
 
+START_TEST(a_node_that_joins_and_fails_between_two_surveys_has_both_events) {
+    maps_fill();
+    look();
+    ck_assert(maps_apply(maps_node_add('d')));
+    set_failed('d', true);
+    ck_assert_str_eq(events.list[1].text, "10.0.0.4:6379 joined the cluster");
+    ck_assert_str_eq(events.list[0].text, "10.0.0.4:6379 went down");
+}
+END_TEST
+
 START_TEST(a_full_list_loses_its_oldest_events) {
     reshape();
     for (int i = 0; i < PAGE_EVENTS_MAX; i++) {
@@ -204,6 +214,7 @@ int main(void) {
         a_table_that_is_cut_too_long_or_has_a_shard_twice_is_ignored,
         letters_go_on_after_z,
         each_change_is_one_event_and_a_move_adds_up,
+        a_node_that_joins_and_fails_between_two_surveys_has_both_events,
         a_full_list_loses_its_oldest_events,
     };
     return unit_run(maps_suite((char[]){"page_events"}, tests, UNIT_COUNT(tests)));
