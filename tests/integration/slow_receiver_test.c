@@ -200,12 +200,14 @@ START_TEST(a_sync_that_the_quorum_needs_continues_without_a_spool) {
 }
 END_TEST
 
-/* Writes this much WAL, with a snapshot after every 4 MiB. */
+/* Writes this much WAL, with a snapshot after every 4 MiB. The server renews its limit for writes
+ * every 100 ms, so the writes of one period must stay below an eighth of log-size-max. */
 static void write_wal(redisContext *client, int mib) {
     for (int i = 0; i < mib; i++) {
         ck_assert_str_eq(client_ask_with(client, "SET key", MIB).bytes, "+OK");
         if (i % 4 == 3) {
             expect_soon(client, "+OK", "SAVE");
+            server_sleep_ms(110); /* pacing */
         }
     }
 }
