@@ -1,11 +1,18 @@
 #include "node/server/page/page_edits.h"
 
+#include "base/io/clock.h"
+#include "base/io/offload.h"
 #include "base/memory.h"
 #include "node/config/config_edits.h"
 #include "node/config/parts.h"
 #include "node/server/overrides/user_overrides.h"
 #include "node/server/page/json.h"
 #include "node/worker/stop.h"
+
+/* The main thread waits this long for the files' metadata, because it must also handle signals. */
+#define STAMPS_WAIT_MS 100
+/* After the workers have waited for the disk in vain, they are not stopped again for this long. */
+#define RETRY_US ((int64_t)10 * 60 * 1000 * 1000)
 
 struct row {
     const char *kind; /* a literal, as is the state */
@@ -24,7 +31,11 @@ struct page_edits {
     struct edit_list *shown;             /* the listener's; NULL until the first list arrives */
     /* The main thread's. */
     bool has_files;
+    int64_t retry_us; /* no renewal begins earlier */
+    struct offload *thread;
+    /* That thread's, while it runs compare_stamps(). */
     struct file_stamps stamps;
+    bool are_stamps_current;
 };
 
 /* The arguments and the result of one visit to the workers. */
@@ -55,10 +66,13 @@ static void list_free(struct edit_list *list) {
 }
 
 struct page_edits *page_edits_new(void) {
-    return memory_alloc_zeroed(sizeof(struct page_edits));
+    struct page_edits *edits = memory_alloc_zeroed(sizeof(*edits));
+    edits->thread = offload_new(THREAD_BACKGROUND);
+    return edits;
 }
 
 void page_edits_free(struct page_edits *edits) {
+    offload_free(edits->thread);
     list_free(atomic_load(&edits->offered));
     list_free(edits->shown);
     file_stamps_free(&edits->stamps);
@@ -96,12 +110,25 @@ static void renewal_run(void *context) {
     edits->has_files = config_edits_copy_stamps(config, &edits->stamps);
 }
 
+/* Compares the files' metadata with the stamps, on the helper thread. */
+static void compare_stamps(void *argument) {
+    struct page_edits *edits = argument;
+    edits->are_stamps_current = file_stamps_are_current(&edits->stamps);
+}
+
 void page_edits_watch(struct page_edits *edits, struct server *server) {
-    if (!atomic_exchange(&edits->is_requested, false)) {
+    if (!atomic_exchange(&edits->is_requested, false) || clock_monotonic_us() < edits->retry_us ||
+        !offload_wait(edits->thread, 0)) {
         return;
     }
+    if (edits->has_files) {
+        offload_start(edits->thread, compare_stamps, edits);
+        if (!offload_wait(edits->thread, STAMPS_WAIT_MS)) {
+            return;
+        }
+    }
     const bool was_valid = atomic_exchange(&edits->is_valid, true);
-    if (was_valid && (!edits->has_files || file_stamps_are_current(&edits->stamps))) {
+    if (was_valid && (!edits->has_files || edits->are_stamps_current)) {
         return;
     }
     struct renewal renewal = {
@@ -112,6 +139,7 @@ void page_edits_watch(struct page_edits *edits, struct server *server) {
     } else {
         list_free(renewal.list);
         page_edits_invalidate(edits);
+        edits->retry_us = clock_monotonic_us() + RETRY_US;
     }
 }
 

@@ -4,8 +4,9 @@
  *                     <-- a new list -----------
  *
  *  1. The files are examined only while a browser asks for reports.
- *  2. The main thread compares the files' metadata. It stops the workers to renew the list only if
- *     a file, an option or a user has changed, or a file cannot be read.
+ *  2. A helper thread compares the files' metadata. The main thread stops the workers to renew the
+ *     list only if a file, an option or a user has changed, or a file cannot be read. While the
+ *     disk is slow, the list stays as it is.
  *  3. A report has the previous list, so an edit appears one request later.
  *
  * Lifecycle: page_edits_new(); page_edits_free() after the listener's thread has ended.
