@@ -184,6 +184,7 @@ class Options(Single):
                 for command in "CONFIG SET hz 11", "ACL SETUSER bob", "ACL DELUSER bob", "REPLICAOF NO ONE":
                     node.ask(*command.split())
                 self.assertRaisesRegex(NodeError, "the disk does not respond", pending, node)
+                self.assertIn("the disk with its config file does not respond", self.tool("check", "--node", node))
             node.ask("CONFIG", "REWRITE")
         self.assertEqual(pending(node), ["option timeout reload", "user ann acl-load"])
 
@@ -343,6 +344,11 @@ class Requirepass(Single):
                     node.ask("CONFIG", "REWRITE")
                     node.start()
                     self.assertEqual(accepted(node, "default", "old", "new"), ["new"])
+                node.access = Access("default", "new")
+                node.ask("ACL", "DELUSER", "admin")
+                node.ask("CONFIG", "REWRITE")
+                node.start()
+                self.assertEqual(accepted(node, "default", "old", "new"), ["new"])
 
     def test_check_reports_a_hidden_password_and_its_advice_replaces_it(self) -> None:
         default = f"user default on sanitize-payload {hashed('old')} {RIGHTS}"

@@ -142,6 +142,8 @@ def read_node_settings(node: Node, link: Link) -> None:
     pending = link.ask_each([("CONFIG", "PENDING")])[0] if _lists_pending_edits(server) else None
     if isinstance(pending, list):
         node.pending_edits = [PendingEdit(*map(os.fsdecode, row[:3])) for row in pending]
+    elif "the disk does not respond" in str(pending):
+        node.pending_edits = [PendingEdit("file", "", "unresponsive")]
     _take_users(node, users)
     if isinstance(options, list):
         node.options = {name.decode(): os.fsdecode(value or b"") for name, value in zip(options[::2], options[1::2])}

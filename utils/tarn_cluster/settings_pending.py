@@ -39,6 +39,8 @@ def pending_notes(cluster: Cluster) -> List[str]:
     notes += [f"Warning: the edited {name} on {named(node.address for node in group)} is below 1 MiB, and probably lacks "
               "a percent sign or a unit. Correct the config file before a reload or restart"
               + (", which would evict keys or reject writes." if name == "maxmemory" else ".") for name, group in tiny.items()]
+    notes += [f"Warning: {node.address} may be unable to restart, because the disk with its config file does not respond."
+              for node in nodes if any(edit.state == "unresponsive" for edit in node.pending_edits)]
     return notes + [f"Warning: {node.address} could not restart, because {shown(edit.name)} is missing, unreadable or "
                     "invalid. Run `tarn-server --check-config` on that node's config file."
                     for node in nodes for edit in node.pending_edits if edit.state == "invalid"]

@@ -391,8 +391,9 @@ bool config_users_adopt(struct config *config, struct users *users) {
     struct users saved;
     user_edits_read_latest(config, &saved);
     bool has_edits = follow_requirepass(config, users->default_user, saved.default_user);
-    /* A server without ACL users gets no `user` lines, so its command line stays in control. */
-    if (users->count == 1 || !has_replaced_fixed_password(config)) {
+    /* A server without ACL users gets no new `user` line, so its command line stays in control. */
+    if ((users->count == 1 && !config->edits.has_default_line) ||
+        !has_replaced_fixed_password(config)) {
         leave_password_to_requirepass(config, users->default_user, saved.default_user);
     }
     users_free(&saved);
