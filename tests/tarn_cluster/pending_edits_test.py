@@ -344,11 +344,13 @@ class Requirepass(Single):
                     node.ask("CONFIG", "REWRITE")
                     node.start()
                     self.assertEqual(accepted(node, "default", "old", "new"), ["new"])
-                node.access = Access("default", "new")
+                node.ask("CONFIG", "SET", "requirepass", "newer")
+                node.ask("CONFIG", "REWRITE")
+                node.access = Access("default", "newer")
                 node.ask("ACL", "DELUSER", "admin")
                 node.ask("CONFIG", "REWRITE")
                 node.start()
-                self.assertEqual(accepted(node, "default", "old", "new"), ["new"])
+                self.assertEqual(accepted(node, "default", "old", "newer"), ["newer"])
 
     def test_check_reports_a_hidden_password_and_its_advice_replaces_it(self) -> None:
         default = f"user default on sanitize-payload {hashed('old')} {RIGHTS}"
