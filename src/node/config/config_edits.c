@@ -123,7 +123,7 @@ void config_edits_prepare_rewrite(struct config *config) {
     if (!config->edits.is_invalid || access(config->file, F_OK) == 0 || errno != ENOENT) {
         return;
     }
-    /* A lost file has no lines to keep. CONFIG REWRITE creates it from the running values. */
+    /* Forget the edits of a deleted file, which CONFIG REWRITE creates from the running values. */
     for (size_t i = 0; i < config->count; i++) {
         config->entries[i].edit.latest = config->entries[i].edit.known;
     }

@@ -12,7 +12,7 @@
 #define CONFIG_VERSION "0"
 #endif
 
-/* What config_edits.c knows about one option. The numbers are digests. */
+/* The state that detects edits of one option (config_edits.h). The numbers are digests. */
 struct option_edit {
     uint64_t known;            /* of its lines, when it was last loaded, set or written */
     uint64_t latest;           /* of its lines, when the files were last seen */
@@ -23,7 +23,7 @@ struct option_edit {
     uint64_t superseded_value; /* of the value before that CONFIG SET */
 };
 
-/* What else the files contained when they were last seen. */
+/* The rest of that state: the users, the password and the errors that the files last had. */
 struct config_edits {
     struct user_edits users;
     struct buffer requirepass;

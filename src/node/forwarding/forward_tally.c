@@ -43,7 +43,7 @@ static void add_peer(struct forward_tally *tally, const struct forward_peer *pee
     }
 }
 
-/* Whether the link's error is from before its node recovered, and so says nothing about it. */
+/* Whether the link's last error is outdated, because its node has since failed and recovered. */
 static bool is_trouble_outdated(const struct forward_link *link) {
     return link->has_outlasted_failure && !link->is_node_failed;
 }

@@ -87,7 +87,7 @@ static void note_duration(struct worker *worker, const struct connection *connec
 }
 
 /* Tells COMMANDLOG of a request and its reply, if one of them is large. A threshold of -1 is the
- * largest one here. Also tells large_replies.h. */
+ * largest one here. Also begins the wait for a large reply (connection/large_replies.h). */
 static inline void note_sizes(struct worker *worker, const struct connection *connection,
                               const struct queued_command *command, size_t request_bytes,
                               size_t written_bytes) {

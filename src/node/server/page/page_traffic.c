@@ -106,7 +106,7 @@ void page_traffic_add(struct page_traffic *traffic, const struct tally *tally, i
 
 /* ---- as JSON ---- */
 
-/* Reports have only integers, so a rate below one per second needs a longer unit. */
+/* Returns the rate per minute. As an integer per second, a low rate would be 0. */
 static uint64_t per_minute(const struct counter *counter) {
     return (uint64_t)llround(counter->per_second * SECONDS_PER_MINUTE);
 }
