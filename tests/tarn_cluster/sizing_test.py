@@ -18,6 +18,7 @@ from tarn_cluster.effort import size_text
 from tarn_cluster.footprint import Key
 from tarn_cluster.link import Access, Address, Link, NodeError
 from tarn_cluster.main import main
+from tarn_cluster.sizing import FRAGMENTATION, MIB, OWN_BYTES
 
 TOP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 TARN_SERVER = os.environ.get("TARN_SERVER", os.path.join(TOP, "build", "test", "tarn-server"))
@@ -182,13 +183,20 @@ class Sizing(unittest.TestCase):
 
     def test_the_manual_has_what_the_command_prints(self) -> None:
         """A failure shows the text that belongs there."""
-        with open(os.path.join(TOP, "docs", "operations.md"), encoding="utf-8") as file:
+        with open(os.path.join(TOP, "docs", "monitoring.md"), encoding="utf-8") as file:
             manual = file.read()
         words, shown = re.search(r"\$ tarn-cluster plan (.*?)\n(.*?)```", manual, re.DOTALL).groups()
         self.assertEqual(shown, plan(*words.split())[1])
-        rows = re.findall(r"^\| `(--keys [^`]*)` \| (.*) \|$", manual, re.MULTILINE)
+
+    def test_the_rule_for_free_memory_is_that_of_the_plan(self) -> None:
+        """The manual's sentence and table follow from the plan's constants, and each setting obeys the rule."""
+        with open(os.path.join(TOP, "docs", "monitoring.md"), encoding="utf-8") as file:
+            manual = file.read()
+        self.assertIn(f"Leave {FRAGMENTATION - 1:.0%} of `maxmemory`, plus {size_text(OWN_BYTES)}, free", manual)
+        rows = re.findall(r"(?m)^\| ([\d.]+) ([MG])iB \| ([\d,]+) MiB \| `maxmemory (\d+)%`", manual)
         self.assertTrue(rows)
-        for words, cells in rows:
-            node = needs(words)
-            self.assertEqual(cells, " | ".join(size_text(node[f"{name}_bytes"])
-                                               for name in ("data", "memory", "snapshot", "disk")), words)
+        for size, unit, largest, percent in rows:
+            memory = float(size) * MIB * (1024 if unit == "G" else 1)
+            allowed = (memory - OWN_BYTES) / FRAGMENTATION
+            self.assertEqual(largest, f"{int(allowed / MIB):,}")
+            self.assertLessEqual(memory * int(percent) / 100, allowed)
