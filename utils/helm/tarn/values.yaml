@@ -1,4 +1,4 @@
-# Values of the Tarn chart. README.md explains them, and docs/helm.md covers installation, upgrades and scaling.
+# Values of the Tarn chart. README.md explains them, and docs/containers.md covers installation and upgrades.
 
 # "replication" is a cluster with automatic failover, and "standalone" a single node. Cannot be changed later.
 architecture: replication
