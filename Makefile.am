@@ -173,7 +173,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/forwarding.py utils/tarn_cluster/suggestion.py utils/tarn_cluster/surplus.py \
 	utils/tarn_cluster/endpoint.py utils/tarn_cluster/main_port.py \
 	utils/tarn_cluster/findings_membership.py utils/tarn_cluster/trouble.py \
-	utils/tarn_cluster/relocation.py \
+	utils/tarn_cluster/relocation.py utils/tarn_cluster/overview.py \
 	utils/tarn_cluster/report.py utils/tarn_cluster/report_node.py \
 	utils/tarn_cluster/report_redaction.py utils/tarn_cluster/report_web.py \
 	utils/tarn_cluster/recovery.py utils/tarn_cluster/recovery_plan.py utils/tarn_cluster/survivors.py \
@@ -276,7 +276,7 @@ nobase_dist_doc_DATA = \
 	src/node/moves/migrate/README.md src/node/replication/README.md src/node/scripts/README.md \
 	src/node/server/README.md src/node/snapshot/README.md src/node/undo/README.md \
 	src/node/worker/README.md src/node/worker/access/README.md src/node/worker/cold/README.md \
-	src/node/worker/tracking/README.md src/tools/README.md \
+	src/node/worker/tracking/README.md src/tools/README.md utils/tarn_cluster/README.md \
 	utils/container/compose.yaml utils/container/kubernetes.yaml \
 	utils/container/README.md utils/helm/tarn/README.md
 

@@ -1,5 +1,6 @@
 """The completion of tarn-cluster in bash."""
 
+import os
 import subprocess
 import unittest
 from pathlib import Path
@@ -11,7 +12,8 @@ def offered(*words: str) -> str:
     """What is offered for the last word: "paths" if that is left to bash."""
     script = """. "$0"; compopt() { printf paths; }
         COMP_WORDS=(tarn-cluster "$@") COMP_CWORD=$#; _tarn_cluster; printf %s "${COMPREPLY[*]}" """
-    return subprocess.check_output(["bash", "-c", script, COMPLETION, *words], text=True)
+    return subprocess.check_output(["bash", "-c", script, COMPLETION, *words], text=True,
+                                   env={**os.environ, "PATH": f"{COMPLETION.parents[1]}:{os.environ['PATH']}"})
 
 
 class CompletionTest(unittest.TestCase):
@@ -23,3 +25,6 @@ class CompletionTest(unittest.TestCase):
 
     def test_help_is_offered_before_a_verb(self) -> None:
         self.assertEqual(offered("--").split(), ["--help", "--version"])
+
+    def test_subcommands_of_every_group_are_offered(self) -> None:
+        self.assertEqual(offered("re").split(), ["report", "remove", "rebalance", "reshard", "restore", "replace", "recover"])

@@ -21,6 +21,7 @@ from .link import Access, Address
 from .main_port import main_address
 from .memory import show_memory
 from .node import parse_slots
+from .overview import overview
 from .recovery import RecoveryRun
 from .screen import new_console
 from .settings_verbs import SettingsRun
@@ -96,7 +97,7 @@ def _add_site_actions(parser: Parser, common: Parser, changes: Parser) -> None:
 
 
 def new_parser() -> Parser:
-    """All verbs and options."""
+    """Returns the parser for all subcommands and their options."""
     server = Parser(add_help=False)
     server.add_argument("--node", type=checked(parse_endpoint_loosely), metavar="ADDRESS",
                         default=os.environ.get("TARN_NODE", "127.0.0.1:6379"),
@@ -113,17 +114,16 @@ def new_parser() -> Parser:
     moves.add_argument("--key-by-key", action="store_true",
                        help="migrate slots key by key with MIGRATE, even if the nodes support atomic slot migration")
 
-    parser = Parser(prog="tarn-cluster", description="Inspect, resize, back up and repair a Tarn, Valkey or Redis (7 "
-                                                     "or later) "
-                                                     "cluster.", epilog=f"{FORMS_TEXT} A password that is not in a URL "
-                    "is read from REDISCLI_AUTH, TARN_PASSWORD or TARN_AUTH, or prompted for. NODE is a node's "
-                    "ADDRESS, its port, or a prefix of its ID.")
+    parser = Parser(prog="tarn-cluster", usage="%(prog)s SUBCOMMAND [OPTION]...",
+                    formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_version()
     parser.set_defaults(key_by_key=False, json=False, at=None)
-    verbs = parser.add_subparsers(dest="verb", metavar="SUBCOMMAND", required=True)
+    verbs = parser.add_subparsers(dest="verb", metavar="SUBCOMMAND", required=True, prog=parser.prog, help=argparse.SUPPRESS)
+    summaries = {}
 
     def verb(name: str, text: str, parents: Parser = changes) -> Parser:
-        return verbs.add_parser(name, help=text, description=text, parents=[parents])
+        summaries[name] = text
+        return verbs.add_parser(name, description=text, parents=[parents])
 
     status = verb("status", "show nodes, slots, load, and single points of failure", common)
     status.add_argument("--watch", action="store_true", help="refresh every two seconds")
@@ -221,6 +221,7 @@ def new_parser() -> Parser:
     _add_site_actions(verb("site", "add, inspect, switch to or promote a standby site", Parser(add_help=False)), common, changes)
     sizing.add_options(verb("plan", "estimate the memory and disk space for a dataset, without connecting to a server",
                             Parser(add_help=False)))
+    parser.description = overview(summaries)
     return parser
 
 

@@ -108,33 +108,56 @@ static void help_row(const struct walk *walk, const struct option *row) {
     buffer_free(&value);
 }
 
+/* Appends the output of --help: the common options and the actions with their meanings, and then
+ * the type and default of every option. */
 void config_print_help(const char *program, struct buffer *text) {
-    buffer_format(
-        text,
-        "Usage: %s [CONFIG-FILE] [-] [--OPTION VALUE...]...\n"
-        "\n"
-        "A Redis-compatible cache and data store. The config file uses redis.conf\n"
-        "syntax, and every option can also be an argument. With -, more options are\n"
-        "read from standard input. Options on the command line override both.\n"
-        "\n"
-        "  -h, --help       prints this help\n"
-        "  -v, --version    prints the compatible Redis version and the Tarn version\n"
-        "  --check-config   checks the configuration without starting the server\n"
-        "  --switch-to-redis, --switch-to-valkey\n"
-        "                   converts the data of a stopped server to the RDB file and the\n"
-        "                   AOF that Redis or Valkey loads with the same options\n"
-        "  --print-config   prints the resulting configuration with explanations\n"
-        "  --print-new-config  prints a file for a new installation, which sets only\n"
-        "                   the given options and an hourly save\n"
-        "  --print-man      prints the options section of the man page\n"
-        "  --print-options  prints the option reference, in Markdown\n"
-        "  --print-metrics  prints the metric reference, in Markdown\n"
-        "  --print-alerts   prints alert rules for Prometheus\n"
-        "  --print-dashboard  prints a dashboard for Grafana\n"
-        "\n"
-        "Examples: %s --port 7777 --maxmemory 1gb\n"
-        "          %s /etc/tarn/tarn.conf --loglevel verbose\n",
-        program, program, program);
+    buffer_format(text, "Usage: %s [CONFIG-FILE] [-] [--OPTION VALUE...]...\n", program);
+    buffer_append_string(
+        text, "\n"
+              "A Redis-compatible cache and data store. The config file uses redis.conf\n"
+              "syntax, and every option can also be an argument. With -, more options are\n"
+              "read from standard input. Options on the command line override both.\n"
+              "\n"
+              "Common options\n"
+              "  --port PORT              listen on this TCP port\n"
+              "  --bind ADDRESS...        listen only on these addresses\n"
+              "  --requirepass PASSWORD   require this password from clients\n"
+              "  --dir DIRECTORY          store the data in this directory\n"
+              "  --appendonly no          write no append-only log, so that a crash loses\n"
+              "                           the writes since the last snapshot\n"
+              "  --save \"\"                take no automatic snapshots\n"
+              "  --maxmemory SIZE         limit the data to a size such as 1gb or 75%\n"
+              "  --maxmemory-policy NAME  at that limit, reject writes (noeviction), or\n"
+              "                           evict keys (for example, allkeys-adaptive)\n"
+              "  --daemonize yes          run in the background\n"
+              "  --logfile FILE           write the server log to this file\n"
+              "  --metrics-port PORT      serve the web UI, metrics and health checks\n"
+              "  --cluster-peers HOST:PORT...\n"
+              "                           form a cluster with these nodes\n"
+              "\n"
+              "Instead of starting the server\n"
+              "  -h, --help               print this help\n"
+              "  -v, --version            print the compatible Redis version and Tarn's own\n"
+              "  --check-config           check the configuration\n"
+              "  --print-config           print the configuration, with every option explained\n"
+              "  --print-new-config       print a file for a new installation, which sets\n"
+              "                           only the given options and an hourly save\n"
+              "  --switch-to-redis, --switch-to-valkey\n"
+              "                           convert the data of a stopped server to the files\n"
+              "                           that Redis or Valkey loads with the same options\n"
+              "  --print-alerts           print alert rules for Prometheus\n"
+              "  --print-dashboard        print a dashboard for Grafana\n"
+              "  --print-options          print the option reference, in Markdown\n"
+              "  --print-metrics          print the metric reference, in Markdown\n"
+              "  --print-man              print the options section of the man page\n");
+    buffer_format(text,
+                  "\n"
+                  "Examples\n"
+                  "  %s --port 7777 --maxmemory 1gb\n"
+                  "  %s /etc/tarn/tarn.conf --loglevel verbose\n"
+                  "\n"
+                  "All options follow, with their defaults in brackets.\n",
+                  program, program);
     walk_rows(&(struct walk){
         .text = text, .without = WITHOUT_MEANING, .title = help_title, .row = help_row});
 }

@@ -1219,6 +1219,22 @@ START_TEST(the_manual_names_every_option_that_has_a_meaning) {
 }
 END_TEST
 
+START_TEST(help_starts_with_common_options_that_exist) {
+    struct buffer help = BUFFER_EMPTY;
+    config_print_help("tarn-server", &help);
+    const char *end = strstr(text(&help), "\nInstead of starting");
+    const char *all = strstr(text(&help), "\nAll options follow");
+    const char *line = strstr(text(&help), "\n  --");
+    ck_assert(line < end && end < all);
+    for (; line < end; line = strstr(line + 1, "\n  --")) {
+        char name[64];
+        snprintf(name, sizeof name, "%.*s ", (int)strcspn(line + 3, " ") + 3, line);
+        ck_assert_msg(strstr(all, name) != NULL, "there is no option %s", name);
+    }
+    buffer_free(&help);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         every_default_reads_back_as_itself,
@@ -1295,6 +1311,7 @@ int main(void) {
         reloading_notes_an_option_without_meaning_once,
         reloading_a_bad_file_changes_nothing,
         the_manual_names_every_option_that_has_a_meaning,
+        help_starts_with_common_options_that_exist,
     };
     Suite *suite = suite_create("config");
     TCase *tcase = tcase_create("config");
