@@ -16,60 +16,61 @@ markdown_extensions:
 plugins:
   - search
 nav:
-  - Getting started:
-      - Overview: index.md
-      - Tutorial: tutorial.md
-      - Comparison: comparison.md
-      - Installation and upgrades: install.md
+  - Overview: index.md
+  - Start:
+      - Get Tarn: install.md
+      - One server in five minutes: first-server.md
+      - Replace Redis: redis.md
+      - Development and CI: development.md
+  - Use:
+      - Clients and frameworks: clients.md
+      - Caches: caches.md
+      - Queues and locks: queues.md
+      - Undo a mistake: undo.md
+  - Run:
+      - Three nodes: three-nodes.md
+      - Shards: shards.md
       - Containers and Kubernetes: containers.md
-      - Helm chart: helm.md
-      - Migrating from Redis: redis.md
-  - Concepts:
-      - Architecture: architecture.md
-      - Guarantees: guarantees.md
-      - Persistence: persistence.md
-      - Replication: replication.md
-      - Write quorums: quorums.md
-      - Automatic formation and repair: peers.md
-      - Cluster: cluster.md
-      - Slot migration: moves.md
-      - Memory: memory.md
-      - What is in the cache?: memory-usage.md
-      - Eviction: eviction.md
-      - Buffers and tables: buffers.md
-      - Value compression: compression.md
-      - Tiered storage: cold.md
-  - Using:
-      - Standalone port: one-server.md
-      - Sentinel clients: sentinel.md
-      - Databases: databases.md
-      - Cross-shard transactions: transactions.md
-      - Pipelines: pipelines.md
-      - JSON and Bloom filters: json-and-bloom.md
-      - Client-side caching: tracking.md
-      - Maintenance notifications: notifications.md
-      - Hot keys: hot-keys.md
-  - Operating:
-      - Production setup: production.md
-      - Configuration: configuration.md
-      - Access control: access.md
-      - TLS: tls.md
-      - Operations: operations.md
-      - Monitoring: monitoring.md
-      - Web UI: page.md
-      - Health checks: health.md
-      - Standby site: sites.md
-      - Backup and restore: backup.md
-      - Point-in-time recovery: undo.md
-      - Troubleshooting: failures.md
+      - Security: security.md
+      - Sizing and monitoring: monitoring.md
+      - Backups: backup.md
+      - Upgrades: upgrades.md
   - Reference:
-      - Commands: commands.md
-      - Options: options.md
-      - Metrics: metrics.md
-      - INFO fields: info.md
-      - UNDO command: undo-command.md
-      - Differences from Redis: differences.md
-      - Performance: performance.md
-      - Compatibility: compatibility.md
-      - Glossary: glossary.md
-      - Development: development.md
+      - When something is wrong:
+          - Alerts and diagnosis: operations.md
+          - Troubleshooting: failures.md
+      - Commands and features:
+          - Commands: commands.md
+          - Differences from Redis: differences.md
+          - Standalone port: one-server.md
+          - Cross-shard transactions: transactions.md
+          - Sentinel clients: sentinel.md
+          - Client-side caching and notifications: tracking.md
+          - JSON and Bloom filters: json-and-bloom.md
+          - Hot keys: hot-keys.md
+      - Server:
+          - Options: options.md
+          - Configuration: configuration.md
+          - Packages, service and image: service.md
+          - Access control and TLS: access.md
+          - Persistence: persistence.md
+          - Memory: memory.md
+          - Eviction, compression and tiered storage: eviction.md
+          - Point-in-time recovery: undo-command.md
+          - Backup and restore details: restore.md
+          - Redis files and migration: migration.md
+          - Health checks, metrics and web UI: health.md
+          - Metrics: metrics.md
+          - INFO fields: info.md
+      - Cluster:
+          - Guarantees: guarantees.md
+          - Replication and failover: architecture.md
+          - Cluster administration: cluster.md
+          - Slot migration: moves.md
+          - Standby site: sites.md
+          - Helm chart: helm.md
+      - Project:
+          - Comparison: comparison.md
+          - Performance: performance.md
+          - Compatibility and platforms: compatibility.md
+          - Glossary: glossary.md

@@ -1,6 +1,16 @@
 """`cold`: values on disk, with ten times as much data as memory, against Kvrocks and the bare disk.
 
-README.md describes the rows. Each round has new servers, and the servers take turns in each row.
+Each round has new servers, and the servers take turns in each row. TMPDIR chooses the disk. Name Kvrocks with
+--peer "kvrocks --port {port} --dir {dir} --workers {threads}". It has no option for direct reads, so direct_reads.c is
+loaded into it.
+
+    load          CPU time per SET, until snapshots and compaction have ended
+    get1, get16   CPU time per GET of uniform keys
+    p99           20,000 GETs a second, against as many direct reads of 4 KiB from a file
+    warm          p99.9 of GETs of keys in memory: alone, beside the load of p99, and beside as many reads from memory
+    key           the memory of keys whose values are on disk, without their names
+    churn         the file size after half of the keys were overwritten four times
+    overhead, counted   CPU time and instructions of GET and SET in memory, against the build of --before
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""`misses`: how well an eviction policy uses memory, and what it costs. README.md describes the method."""
+"""`misses`: how well an eviction policy uses memory, and what it costs. README.md has the results.
+
+Each replay starts a new server, and all misses count. The data size is the sum over the distinct keys, with allocator
+rounding and 48 bytes of overhead each. `maxmemory` is a share of that, plus the server's own memory after a warm-up, so
+only the policy's memory per key costs capacity. Failovers, restarts and crashes happen halfway through a trace, and
+misses are then counted for five requests per resident key.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Renders the raw results of `utils/benchmark compare` as Markdown tables and SVG charts.
 
-Run directly, it updates docs/performance.md, docs/images and this directory's README.md from results.jsonl.
+Run directly, it updates README.md, docs/performance.md and docs/images from results.jsonl.
 """
 
 from __future__ import annotations
@@ -17,7 +17,10 @@ from typing import Any, NamedTuple
 
 PUBLISHED = Path(__file__).resolve().with_name("results.jsonl")
 DOCS = PUBLISHED.parents[2] / "docs"
-PAGES = (DOCS / "performance.md", PUBLISHED.with_name("README.md"))
+PAGES = (DOCS / "performance.md", DOCS.with_name("README.md"))
+# The rows of the README's table: the name of a metric, a workload, and the unit to show.
+SUMMARY = (("throughput", "GET 64 B, pipeline 16", "requests/s"), ("throughput", "SET 64 B, pipeline 16", "requests/s"),
+           ("p99", "GET 64 B, pipeline 16", "p99 in ms"), ("throughput", "SET 1 MiB", "requests/s"))
 
 # The Okabe-Ito palette, which color-blind readers can distinguish.
 COLORS = ("#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9")
@@ -95,6 +98,38 @@ def table(grid: Grid) -> str:
     return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
 
 
+def default_rounds(runs: list[Run], metric: Metric) -> dict[str, dict[str, list[float]]]:
+    """The results of all rounds with each server's default settings, by workload and server."""
+    rows: dict[str, dict[str, list[float]]] = {}
+    for run in runs:
+        server = run["server"].capitalize()
+        if run["appendonly"] == default_appendonly(server):
+            rows.setdefault(label(run, metric), {}).setdefault(server, []).append(run[metric.field] * metric.factor)
+    return rows
+
+
+def is_conclusive(row: dict[str, list[float]]) -> bool:
+    """Whether all of Tarn's rounds are higher, or all are lower, than all rounds of the other servers."""
+    others = [value for server, values in row.items() if server != "Tarn" for value in values]
+    return min(row["Tarn"]) > max(others) or max(row["Tarn"]) < min(others)
+
+
+def spread_table(rows: dict[str, dict[str, list[float]]]) -> str:
+    """A Markdown table of medians, each with the range of its rounds."""
+    servers = list(next(iter(rows.values())))
+    lines = [["Default settings", *servers], ["---", *["---:"] * len(servers)]]
+    lines += [[name, *(f"**{number(statistics.median(values))}**<br>{number(min(values))} to {number(max(values))}"
+                       for values in row.values())] for name, row in rows.items()]
+    return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+
+
+def summary(runs: list[Run]) -> str:
+    """The README's table. It omits rows whose difference lies within the spread."""
+    rounds = {metric.name: default_rounds(runs, metric) for metric in METRICS}
+    rows = {f"{workload}, {unit}": rounds[name][workload] for name, workload, unit in SUMMARY}
+    return spread_table({name: row for name, row in rows.items() if is_conclusive(row)})
+
+
 def svg_text(x: float, y: float, content: str, size: int = 13, weight: str = "normal") -> str:
     """Text whose baseline starts at (x, y)."""
     return f'<text x="{x:.0f}" y="{y:.0f}" font-size="{size}" font-weight="{weight}">{escape(content)}</text>'
@@ -157,6 +192,8 @@ def tables(runs: list[Run]) -> str:
 def page_updated(page: str, runs: list[Run]) -> str:
     """Returns the page with the table after each `<!-- generated: NAME -->` replaced."""
     rendered = {metric.name: table(medians(runs, metric)) for metric in METRICS}
+    rendered |= {f"{metric.name}-spread": spread_table(default_rounds(runs, metric)) for metric in METRICS}
+    rendered["summary"] = summary(runs)
     return re.sub(r"(<!-- generated: (\S+) -->\n\n)(?:\|.*\n)+", lambda found: found[1] + rendered[found[2]], page)
 
 

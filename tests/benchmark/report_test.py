@@ -26,6 +26,13 @@ class Report(unittest.TestCase):
             "| Workload | Tarn, WAL on | A<b, WAL on | Tarn, WAL off | A<b, WAL off |",
             "| SET 1 KiB, pipeline 16 | **200** | 100 | 1,000 | **400** |"])
 
+    def test_spread_is_shown_for_default_settings_and_overlapping_rounds_are_inconclusive(self) -> None:
+        rows = report.default_rounds(RUNS, report.METRICS[0])
+        self.assertEqual(report.spread_table(rows).splitlines()[2],
+                         "| SET 1 KiB, pipeline 16 | **200**<br>100 to 900 | **400**<br>400 to 400 |")
+        self.assertEqual([report.is_conclusive({"Tarn": tarn, "A": [3, 4], "B": [4, 5]}) for tarn in ([1, 2], [2, 6], [6, 7])],
+                         [True, False, True])
+
     def test_bars_of_all_panels_share_a_scale_from_zero(self) -> None:
         bars = ElementTree.fromstring(report.chart(GRID, "x & y")).findall("{*}rect")[-6:]
         self.assertEqual([float(bar.attrib["width"]) / report.BAR_WIDTH for bar in bars], [0.2, 0.4, 0.2, 0.1, 1, 0.4])
