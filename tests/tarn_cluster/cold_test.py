@@ -57,6 +57,6 @@ class Cold(undo_test.Tools):
         wait_until("the shards are even", lambda: all(abs(node.ask("DBSIZE") / KEYS - 1.5) < 0.25 for node in nodes))
 
     def test_the_manual_has_the_plan_that_the_command_prints(self) -> None:
-        with open(f"{sizing_test.TOP}/docs/cold.md", encoding="utf-8") as file:
+        with open(f"{sizing_test.TOP}/docs/eviction.md", encoding="utf-8") as file:
             words, shown = re.findall(r"(?s)\$ tarn-cluster plan (.*?)\n(.*?)```", file.read())[0]
         self.assertEqual(shown, sizing_test.plan(*words.split())[1])
