@@ -90,12 +90,13 @@ class ManualTest(unittest.TestCase):
                 self.assertFalse(not language and first and first[0] in options, f"{page.name}:\n{text}")
 
     def test_the_files_for_production_make_clusters_that_serve_the_application(self) -> None:
-        """The file for sessions is tried with the lines for TLS."""
-        cache, sessions, queues, tls = configs(TOP / "docs/production.md")
+        """The lines for caches, TLS and queues are appended to the file for three nodes, as the guide says."""
+        sessions, cache, tls, queues = (configs(TOP / f"docs/{name}.md")[-1]
+                                        for name in ("three-nodes", "caches", "security", "queues"))
         authority = str(self.folder / "ca.crt")
-        for config in cache, sessions + tls, queues:
+        for config in sessions + cache, sessions + tls, sessions + queues:
             with self.subTest(config=config):
-                peers = [port_pick() for _ in re.findall(r"tarn-\d+:6379", config)]
+                peers = [port_pick() for _ in set(re.findall(r"tarn-\d+:6379", config))]
                 nodes = [self.start(config.replace("ZONE", f"zone-{index}"), peers, index)
                          for index in range(len(peers))]
                 for node in nodes:

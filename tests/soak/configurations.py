@@ -20,7 +20,6 @@ import yaml
 
 TOP = Path(__file__).resolve().parents[2]
 CHART = TOP / "utils/helm/tarn"
-PRODUCTION = "docs/production.md"
 ZONES = 3
 ADDITION = re.compile("standby|tls|workers|compression|aged|spare|x[1-6]")
 
@@ -65,6 +64,14 @@ def fill(text: str, pattern: str, value: str) -> str:
     return text
 
 
+def extend(base: str, lines: str) -> str:
+    """Appends lines to a configuration. The last line for an option or user wins, so the earlier ones are left out, and
+    each placeholder occurs once."""
+    for setting in re.findall(r"(?m)^(?:user )?[\w-]+ ", lines):
+        base = re.sub(rf"(?m)^{setting}.*\n", "", base)
+    return base + lines
+
+
 class Documented:
     """A configuration block, installed as in the Debian package."""
 
@@ -72,7 +79,7 @@ class Documented:
     tls_paths = ("/etc/tarn/ca.crt", "/etc/tarn/server.crt", "/etc/tarn/server.key")
 
     def __init__(self, text: str, has_tls: bool, scale: int, spares: int) -> None:
-        self.text = text + (blocks(PRODUCTION)["TLS"] if has_tls else "")
+        self.text = text + (blocks("docs/security.md")["TLS in a cluster"] if has_tls else "")
         self.nodes = scale * len(re.findall(r"(?m)^cluster-peers (.*)", text)[0].split()) + spares
 
     @staticmethod
@@ -86,7 +93,7 @@ class Documented:
             return " ".join(f"{self.name(site, index, settings.domain)}:6379" for index in range(count))
         text = self.text
         if settings.remote_site:
-            text = fill(text, "^cluster-peers .*", blocks("docs/peers.md")["Add a standby site"])
+            text = fill(text, "^cluster-peers .*", blocks("docs/sites.md")["Set up"])
             text = fill(text, "(?<=^cluster-site ).*", settings.site)
             text = fill(text, "(?<=^cluster-remote-peers ).*", peers(settings.remote_site, 2))
         text = fill(text, "(?<=^cluster-peers ).*", peers(settings.site, self.nodes))
@@ -160,9 +167,15 @@ class Chart:
 
 
 def documented() -> dict[str, str]:
-    """Returns the cluster configurations of the README and of the production page, by name."""
-    return {"readme": blocks("README.md")["Quick start"],
-            **{title.lower(): text for title, text in blocks(PRODUCTION).items() if "cluster-peers" in text}}
+    """Returns the cluster configurations of the README, if it has one, and of the guide, by name."""
+    readme = [text for text in blocks("README.md").values() if "cluster-peers" in text]
+    sessions = blocks("docs/three-nodes.md")["Run on three machines"]
+    cache = extend(sessions, blocks("docs/caches.md")["Run a cache on a cluster"])
+    return {**({"readme": readme[0]} if readme else {}),
+            # The user chooses which database to shard. The workload's cross-shard requests use database 0.
+            "cache": fill(cache, "(?<=^cluster-sharded-databases ).*", "0"),
+            "sessions": sessions,
+            "queues": extend(sessions, blocks("docs/queues.md")["Run queues on a cluster"])}
 
 
 def sources() -> list[str]:

@@ -316,7 +316,7 @@ def change_certificate(session: Session) -> None:
 
 
 def rotate_ca(session: Session) -> None:
-    """Replaces the CA in the three steps of docs/tls.md."""
+    """Replaces the CA in the three steps of docs/access.md."""
     deployment = session.deployment
     old, deployment.ca = deployment.ca, CAS[deployment.ca == CAS[0]]
     for ca, trusts_both in (old, True), (deployment.ca, True), (deployment.ca, False):

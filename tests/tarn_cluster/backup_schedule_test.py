@@ -30,7 +30,7 @@ RELEASED_LOGIN = ("on >PASSWORD ~* +info +ping +time +cluster +sync +psync +repl
 
 def documented_login() -> str:
     """Returns the ACL rules of the user `backup` in the manual."""
-    return str(re.findall(r"(?m)^ACL SETUSER backup (.*)", Path(TOP, "docs/backup.md").read_text("utf-8"))[0])
+    return str(re.findall(r"(?m)^ACL SETUSER backup (.*)", Path(TOP, "docs/restore.md").read_text("utf-8"))[0])
 
 
 def denied(*nodes: Machine) -> Set[bytes]:
