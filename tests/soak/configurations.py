@@ -167,11 +167,10 @@ class Chart:
 
 
 def documented() -> dict[str, str]:
-    """Returns the cluster configurations of the README, if it has one, and of the guide, by name."""
-    readme = [text for text in blocks("README.md").values() if "cluster-peers" in text]
+    """Returns the cluster configurations of the README and of the guide, by name."""
     sessions = blocks("docs/three-nodes.md")["Run on three machines"]
     cache = extend(sessions, blocks("docs/caches.md")["Run a cache on a cluster"])
-    return {**({"readme": readme[0]} if readme else {}),
+    return {"readme": next(text for text in blocks("README.md").values() if "cluster-peers" in text),
             # The user chooses which database to shard. The workload's cross-shard requests use database 0.
             "cache": fill(cache, "(?<=^cluster-sharded-databases ).*", "0"),
             "sessions": sessions,
