@@ -241,23 +241,20 @@ EXTRA_DIST += utils/monitoring/generate utils/generate-reference
 dist_doc_DATA = README.md NEWS COPYING
 # At the paths by which these pages name each other.
 nobase_dist_doc_DATA = \
-	docs/index.md docs/tutorial.md docs/comparison.md docs/glossary.md docs/site.css docs/images/web-ui.png \
-	docs/peers.md docs/sites.md \
-	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
-	docs/health.md docs/helm.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
-	docs/access.md docs/buffers.md docs/cold.md docs/compression.md docs/containers.md docs/eviction.md docs/notifications.md docs/tracking.md \
-	docs/one-server.md docs/pipelines.md docs/sentinel.md docs/databases.md docs/differences.md \
-	docs/commands.md docs/options.md docs/info.md docs/undo-command.md \
-	docs/operations.md docs/page.md docs/production.md \
-	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
-	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/transactions.md docs/undo.md \
-	docs/architecture.md docs/guarantees.md \
-	docs/images/cluster.svg docs/images/failover.svg docs/images/slot-migration.svg \
-	docs/memory-usage.md \
-	docs/memory.md docs/images/aging.svg docs/images/compression.svg docs/images/misses.svg docs/images/neighbors.svg \
-	docs/images/performance-cpu.svg docs/images/performance-memory.svg docs/images/performance-throughput.svg \
+	docs/access.md docs/architecture.md docs/backup.md docs/caches.md docs/clients.md docs/cluster.md \
+	docs/commands.md docs/comparison.md docs/compatibility.md docs/configuration.md docs/containers.md \
+	docs/development.md docs/differences.md docs/eviction.md docs/failures.md docs/first-server.md \
+	docs/glossary.md docs/guarantees.md docs/health.md docs/helm.md docs/hot-keys.md docs/index.md docs/info.md \
+	docs/install.md docs/json-and-bloom.md docs/memory.md docs/metrics.md docs/migration.md docs/monitoring.md \
+	docs/moves.md docs/one-server.md docs/operations.md docs/options.md docs/performance.md docs/persistence.md \
+	docs/queues.md docs/redis.md docs/restore.md docs/security.md docs/sentinel.md docs/service.md docs/shards.md \
+	docs/site.css docs/sites.md docs/three-nodes.md docs/tracking.md docs/transactions.md docs/undo-command.md \
+	docs/undo.md docs/upgrades.md docs/images/aging.svg docs/images/cluster.svg docs/images/compression.svg \
+	docs/images/failover.svg docs/images/misses.svg docs/images/neighbors.svg docs/images/performance-cpu.svg \
+	docs/images/performance-memory.svg docs/images/performance-throughput.svg docs/images/slot-migration.svg \
+	docs/images/web-ui.png \
 	redis-compat/README.md tests/benchmark/README.md tests/simulation/README.md tests/soak/README.md \
-	tests/integration/README.md tests/README.md docs/compatibility.md \
+	tests/integration/README.md tests/README.md \
 	src/ARCHITECTURE.md src/base/README.md src/base/interpreter/README.md \
 	src/base/io/README.md src/base/io/tls/README.md src/base/protocol/README.md \
 	src/base/structures/README.md src/core/access/README.md src/core/cluster/README.md \
