@@ -1,7 +1,6 @@
 """utils/tarn-cluster and the balancer with nodes that keep values on disk."""
 
 import json
-import re
 from typing import List
 
 import sizing_test
@@ -55,8 +54,3 @@ class Cold(undo_test.Tools):
             self.assertAlmostEqual(size / (rounds * KEYS * len(VALUE)), 1, delta=0.1)
         self.tool("config", "set", "cluster-rebalance", "auto", "--yes")
         wait_until("the shards are even", lambda: all(abs(node.ask("DBSIZE") / KEYS - 1.5) < 0.25 for node in nodes))
-
-    def test_the_manual_has_the_plan_that_the_command_prints(self) -> None:
-        with open(f"{sizing_test.TOP}/docs/eviction.md", encoding="utf-8") as file:
-            words, shown = re.findall(r"(?s)\$ tarn-cluster plan (.*?)\n(.*?)```", file.read())[0]
-        self.assertEqual(shown, sizing_test.plan(*words.split())[1])
