@@ -92,7 +92,8 @@ class Users(advice.Scenarios):
         self.assertFalse(accepts(late, "gone", "old"))
 
     def test_the_first_example_of_the_manual_survives_a_restart(self) -> None:
-        example = re.findall(r"(?m)^\$ tarn-cluster (users set .*) --yes$", Path(advice.TOP, "docs/security.md").read_text("utf-8"))[:3]
+        page = Path(advice.TOP, "docs/security.md").read_text("utf-8")
+        example = re.findall(r"(?m)^\$ tarn-cluster (users set .*) --yes$", page)[:3]
         self.use_password("PASSWORD")
         nodes = self.create(3, "cluster-shared-config yes", "requirepass PASSWORD", "write-quorum 2")
         self.config = ()
