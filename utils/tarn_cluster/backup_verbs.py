@@ -67,7 +67,7 @@ class BackupRun:
         origin = self.args.node if cluster.is_single else count_text(len(job.sources), "shard")
         self.say(*map(Names(cluster.nodes.values()), job.notes),
                  f"Saved {size_text(job.done.bytes)} from {origin} to {session.location} in {seconds:.1f} s."
-                 + ("" if cluster.is_single else
+                 + ("" if len(job.sources) == 1 else
                     " Each file is a consistent snapshot of one shard, taken at a different time."))
         return session.finish(job)
 

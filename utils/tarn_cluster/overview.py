@@ -18,6 +18,7 @@ GROUPS = {
 INTRODUCTION = """\
 Inspect, resize, back up and repair a Tarn server or cluster, or a cluster of
 Valkey or Redis 7 or later. Run `tarn-cluster SUBCOMMAND --help` for details.
+If something is wrong, start with `tarn-cluster check --node HOST:PORT`.
 
 Common options, after the subcommand:
   --node ADDRESS  connect to this server, or to this node of the cluster
