@@ -1,5 +1,7 @@
 #include "tests/crash/collections.h"
 
+#include "base/compare.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +11,7 @@
 static int text_compare(const struct model_text *one, const struct model_text *other) {
     size_t shorter = one->length < other->length ? one->length : other->length;
     int order = memcmp(one->bytes, other->bytes, shorter);
-    return order != 0 ? order : (one->length > other->length) - (one->length < other->length);
+    return order != 0 ? order : COMPARE(one->length, other->length);
 }
 
 /* The value's from here on. */

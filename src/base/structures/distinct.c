@@ -1,5 +1,6 @@
 #include "base/structures/distinct.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 
 #include <stdbool.h>
@@ -11,10 +12,11 @@ static bool is_sampled(const struct distinct *distinct, uint64_t hash) {
     return hash <= UINT64_MAX >> distinct->zero_bits;
 }
 
+/* Orders hashes from the smallest to the largest. */
 static int compare_hashes(const void *a, const void *b) {
     const uint64_t one = *(const uint64_t *)a;
     const uint64_t other = *(const uint64_t *)b;
-    return (one > other) - (one < other);
+    return COMPARE(one, other);
 }
 
 /* Removes duplicates, and halves the sampling rate while too many hashes remain. */

@@ -1,5 +1,6 @@
 #include "core/forwarding/ordering_losses.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 
 #include <stdlib.h>
@@ -73,7 +74,7 @@ static int by_client(const void *one, const void *other) {
 static int by_lost_time(const void *one, const void *other) {
     const uint64_t one_us = ((const struct ordering_loss *)one)->cost.lost_us;
     const uint64_t other_us = ((const struct ordering_loss *)other)->cost.lost_us;
-    return (one_us < other_us) - (one_us > other_us);
+    return COMPARE(other_us, one_us);
 }
 
 size_t ordering_losses_rank(struct span collected,

@@ -1,5 +1,6 @@
 #include "core/snapshot/snapshot_walk.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 #include "base/random.h"
 #include "core/store/image/image.h"
@@ -184,10 +185,11 @@ static enum snapshot_read_status see_chunk(struct walk *walk) {
     ASSERT(false);
 }
 
+/* Orders slots by the end of their chunk. */
 static int compare_ends(const void *a, const void *b) {
     uint32_t first = (*(const struct snapshot_slot *const *)a)->chunk_end;
     uint32_t second = (*(const struct snapshot_slot *const *)b)->chunk_end;
-    return (first > second) - (first < second);
+    return COMPARE(first, second);
 }
 
 enum snapshot_read_status snapshot_walk(const struct snapshot_reader *reader,

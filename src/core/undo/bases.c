@@ -1,5 +1,6 @@
 #include "core/undo/bases.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 #include "base/numbers.h"
 #include "core/oplog/segments.h"
@@ -182,6 +183,7 @@ static void add_all_kept(struct listing *listing, const struct disk *home) {
     }
 }
 
+/* Orders bases by their end, then by their location, and then by the time they were saved. */
 static int compare_bases(const void *a, const void *b) {
     const struct base *one = a;
     const struct base *other = b;
@@ -191,7 +193,7 @@ static int compare_bases(const void *a, const void *b) {
     if (one->place != other->place) {
         return one->place < other->place ? -1 : 1;
     }
-    return (one->saved_ms > other->saved_ms) - (one->saved_ms < other->saved_ms);
+    return COMPARE(one->saved_ms, other->saved_ms);
 }
 
 /* The last snapshot is read first. If a newer one replaces it meanwhile, none is missed between the

@@ -2,6 +2,7 @@
  * entry node merges the reports of all nodes. fanout_scope.c starts, stops and resets them. */
 #include "node/forwarding/fanout_kinds.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 #include "core/cluster/map/site_scope.h"
 #include "node/worker/hot/hot_tracking.h"
@@ -45,14 +46,14 @@ static int compare_names(const void *lhs, const void *rhs) {
     const struct measurement *left = lhs;
     const struct measurement *right = rhs;
     const int order = span_compare(left->name, right->name);
-    return order != 0 ? order : (left->key > right->key) - (left->key < right->key);
+    return order != 0 ? order : COMPARE(left->key, right->key);
 }
 
 /* Orders from the largest value to the smallest. */
 static int compare_values(const void *lhs, const void *rhs) {
     const int64_t left = ((const struct measurement *)lhs)->value;
     const int64_t right = ((const struct measurement *)rhs)->value;
-    return left != right ? (left < right) - (left > right) : compare_names(lhs, rhs);
+    return left != right ? COMPARE(right, left) : compare_names(lhs, rhs);
 }
 
 /* Sorts the measurements, and joins those with the same name and key. */

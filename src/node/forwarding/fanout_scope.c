@@ -5,6 +5,7 @@
  * client has the time limit of a read, so that an unrelated node cannot stall it. */
 #include "node/forwarding/fanout_kinds.h"
 
+#include "base/compare.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/units.h"
@@ -251,7 +252,7 @@ struct log_entry {
 static int compare_entries(const void *lhs, const void *rhs) {
     const int64_t left = ((const struct log_entry *)lhs)->id;
     const int64_t right = ((const struct log_entry *)rhs)->id;
-    return (left < right) - (left > right);
+    return COMPARE(right, left);
 }
 
 /* Appends a struct log_entry for each entry of a node's answer. */

@@ -1,5 +1,6 @@
 #include "node/moves/batch_feed.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 #include "base/random.h"
 #include "node/moves/batch_log.h"
@@ -95,10 +96,11 @@ void batch_feed_digest(struct batch_feed *feed) {
     feed->stage = STAGE_DIGESTING;
 }
 
+/* Orders marks by position. */
 static int mark_compare(const void *first, const void *second) {
     const struct mark *one = first;
     const struct mark *other = second;
-    return (one->position > other->position) - (one->position < other->position);
+    return COMPARE(one->position, other->position);
 }
 
 /* Takes the workers' digests once all are there. */

@@ -1,5 +1,6 @@
 #include "core/commands/json/json.h"
 
+#include "base/compare.h"
 #include "core/commands/json/json_request.h"
 #include "core/store/json/json_string.h"
 
@@ -66,10 +67,11 @@ struct path_argument {
     size_t place; /* among the paths */
 };
 
+/* Orders paths by their position in the command. */
 static int compare_places(const void *first, const void *second) {
     const struct path_argument *a = first;
     const struct path_argument *b = second;
-    return (a->place > b->place) - (a->place < b->place);
+    return COMPARE(a->place, b->place);
 }
 
 static int compare_texts(const void *first, const void *second) {

@@ -4,6 +4,7 @@
  * it (a union of many sets, or a difference of many), it is built as a set without a key, even if
  * it is only to be answered.
  */
+#include "base/compare.h"
 #include "base/memory.h"
 #include "core/commands/collection.h"
 #include "core/commands/hyperloglog/cardinality.h"
@@ -67,10 +68,11 @@ static bool open_sets(struct algebra *algebra, uint32_t first_key, uint32_t keys
     return true;
 }
 
+/* Orders sets from the smallest to the largest. */
 static int compare_counts(const void *one, const void *other) {
     size_t a = set_view_count(one);
     size_t b = set_view_count(other);
-    return (a > b) - (a < b);
+    return COMPARE(a, b);
 }
 
 /* The smallest first. */

@@ -1,5 +1,6 @@
 #include "core/commands/sort/sort_items.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 #include "core/commands/result_size.h"
 #include "core/store/list/list_value.h"
@@ -100,13 +101,14 @@ void sort_items_free(struct sort_items *items) {
 
 /* ---- the order: no two items are equal ---- */
 
+/* Orders items by their original position. */
 static int compare_places(const struct sort_item *one, const struct sort_item *other) {
-    return (one->place > other->place) - (one->place < other->place);
+    return COMPARE(one->place, other->place);
 }
 
+/* Orders items by their numeric weight. */
 static int compare_weights(const struct sort_item *one, const struct sort_item *other) {
-    return (one->weight.number > other->weight.number) -
-           (one->weight.number < other->weight.number);
+    return COMPARE(one->weight.number, other->weight.number);
 }
 
 static int compare_distances(const void *left, const void *right) {

@@ -2,6 +2,7 @@
 
 #include "base/buffer.h"
 #include "base/bytes.h"
+#include "base/compare.h"
 #include "base/memory.h"
 
 #include <errno.h>
@@ -91,7 +92,7 @@ int cold_read_compare(const void *one, const void *other) {
     if (first->file != second->file) {
         return first->file->serial < second->file->serial ? -1 : 1;
     }
-    return (first->offset > second->offset) - (first->offset < second->offset);
+    return COMPARE(first->offset, second->offset);
 }
 
 /* How many of the sorted reads belong to the first one's run. */

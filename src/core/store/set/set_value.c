@@ -1,6 +1,7 @@
 #include "core/store/set/set_value.h"
 
 #include "base/bytes.h"
+#include "base/compare.h"
 #include "base/numbers.h"
 #include "base/relocation.h"
 #include "base/structures/intset.h"
@@ -53,10 +54,11 @@ static uint64_t hint(struct span element) {
 static const struct sequence_kind integers_kind = {
     .leaf_bytes = LEAF_BYTES, .element_bytes = sizeof(int64_t), .hint = hint};
 
+/* Compares the integer in `context` with an element. */
 static int compare(const void *context, struct span element) {
     int64_t sought = *(const int64_t *)context;
     int64_t number = number_of(element);
-    return (sought > number) - (sought < number);
+    return COMPARE(sought, number);
 }
 
 /* Whether the number is there; *index is its place, or the one that it would have. */

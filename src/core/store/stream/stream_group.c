@@ -1,6 +1,7 @@
 #include "core/store/stream/stream_group.h"
 
 #include "base/assertion.h"
+#include "base/compare.h"
 
 #include <stdlib.h>
 
@@ -81,10 +82,11 @@ static int compare_name(const void *name, struct span element) {
     return span_compare(*(const struct span *)name, consumer_name(stream_index_object(element)));
 }
 
+/* Compares the number in `key` with that of an element's consumer. */
 static int compare_number(const void *key, struct span element) {
     const struct stream_consumer *consumer = stream_index_object(element);
     const uint32_t number = *(const uint32_t *)key;
-    return (number > consumer->number) - (number < consumer->number);
+    return COMPARE(number, consumer->number);
 }
 
 struct stream_consumer *group_find(const struct stream_group *group, struct span name) {

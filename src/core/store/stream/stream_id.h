@@ -4,6 +4,7 @@
 #ifndef TARN_STORE_STREAM_ID_H
 #define TARN_STORE_STREAM_ID_H
 
+#include "base/compare.h"
 #include "base/numbers.h"
 #include "base/span.h"
 
@@ -23,7 +24,7 @@ static inline int stream_id_compare(struct stream_id one, struct stream_id other
     if (one.ms != other.ms) {
         return one.ms < other.ms ? -1 : 1;
     }
-    return (one.sequence > other.sequence) - (one.sequence < other.sequence);
+    return COMPARE(one.sequence, other.sequence);
 }
 
 static inline bool stream_id_is_zero(struct stream_id id) {

@@ -1,6 +1,7 @@
 #include "core/store/stream/stream_idle.h"
 
 #include "base/assertion.h"
+#include "base/compare.h"
 
 #define LEAF_KEYS 42
 
@@ -17,8 +18,9 @@ static struct idle_key read_key(struct span element) {
     return key;
 }
 
+/* Orders keys by rank, and then by base ID. */
 static int compare_keys(struct idle_key lhs, struct idle_key rhs) {
-    return lhs.rank != rhs.rank ? (lhs.rank > rhs.rank) - (lhs.rank < rhs.rank)
+    return lhs.rank != rhs.rank ? COMPARE(lhs.rank, rhs.rank)
                                 : stream_id_compare(lhs.base, rhs.base);
 }
 

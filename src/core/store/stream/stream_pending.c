@@ -1,6 +1,7 @@
 #include "core/store/stream/stream_pending.h"
 
 #include "base/assertion.h"
+#include "base/compare.h"
 #include "core/store/stream/stream_idle.h"
 
 /* With the run's head a size class of the heap. */
@@ -296,7 +297,7 @@ int pending_compare_idle(const void *lhs, const void *rhs) {
     if (pending_is_released(a) != pending_is_released(b)) {
         return pending_is_released(a) ? -1 : 1;
     }
-    return a->time_ms != b->time_ms ? (a->time_ms > b->time_ms) - (a->time_ms < b->time_ms)
+    return a->time_ms != b->time_ms ? COMPARE(a->time_ms, b->time_ms)
                                     : stream_id_compare(a->id, b->id);
 }
 

@@ -1,5 +1,6 @@
 #include "core/store/usage/census.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/store/cold/cold_store.h"
@@ -397,16 +398,18 @@ struct pattern_traffic *census_traffic(struct census *census) {
     return &census->traffic;
 }
 
+/* Orders groups by descending weight. */
 static int compare_weights(const void *a, const void *b) {
     const float first = (*(struct key_group *const *)a)->weight;
     const float second = (*(struct key_group *const *)b)->weight;
-    return (first < second) - (first > second);
+    return COMPARE(second, first);
 }
 
+/* Orders groups by descending size. */
 static int compare_bytes(const void *a, const void *b) {
     const double first = ((const struct key_group *)a)->bytes;
     const double second = ((const struct key_group *)b)->bytes;
-    return first == second ? key_group_compare(a, b) : (first < second) - (first > second);
+    return first == second ? key_group_compare(a, b) : COMPARE(second, first);
 }
 
 /* A pattern without a star has one key. The other keys that its sample stands for go to `other`. */

@@ -1,5 +1,6 @@
 #include "node/server/info/client_groups.h"
 
+#include "base/compare.h"
 #include "base/hash/hash.h"
 #include "base/memory.h"
 #include "base/units.h"
@@ -134,7 +135,7 @@ void client_groups_merge(struct client_groups *groups, const struct client_group
 
 /* Orders groups by descending importance. */
 static int compare_importance(const void *a, const void *b) {
-    return (importance_of(a) < importance_of(b)) - (importance_of(a) > importance_of(b));
+    return COMPARE(importance_of(b), importance_of(a));
 }
 
 void client_groups_settle(struct client_groups *groups) {

@@ -1,5 +1,6 @@
 #include "node/server/page/page_traffic.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 #include "base/units.h"
 #include "node/server/info/moving_rate.h"
@@ -145,7 +146,7 @@ static int compare_recency(const void *a, const void *b) {
     if (one->grown_ms != other->grown_ms) {
         return one->grown_ms > other->grown_ms ? -1 : 1;
     }
-    return (one->per_second < other->per_second) - (one->per_second > other->per_second);
+    return COMPARE(other->per_second, one->per_second);
 }
 
 static void write_error_codes(const struct page_traffic *traffic, struct buffer *out) {

@@ -1,5 +1,6 @@
 #include "node/worker/connection/overflow.h"
 
+#include "base/compare.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/deadlines.h"
@@ -214,7 +215,7 @@ static enum fault fault_of(const struct connection *connection, size_t bytes,
 static int compare_suspects(const void *one, const void *other) {
     const size_t one_bytes = ((const struct suspect *)one)->bytes;
     const size_t other_bytes = ((const struct suspect *)other)->bytes;
-    return (one_bytes < other_bytes) - (one_bytes > other_bytes);
+    return COMPARE(other_bytes, one_bytes);
 }
 
 /* Whether another worker receives a request of more than `bytes`. The lower index wins a tie. */

@@ -1,5 +1,6 @@
 #include "node/worker/session/client_filter.h"
 
+#include "base/compare.h"
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/access/users.h"
@@ -58,9 +59,9 @@ static bool are_among(struct span letters, const char *all) {
     return true;
 }
 
+/* Orders client IDs from the smallest to the largest. */
 static int compare_ids(const void *lhs, const void *rhs) {
-    return (*(const int64_t *)lhs > *(const int64_t *)rhs) -
-           (*(const int64_t *)lhs < *(const int64_t *)rhs);
+    return COMPARE(*(const int64_t *)lhs, *(const int64_t *)rhs);
 }
 
 /* Sorts the IDs of a condition for binary search. */

@@ -1,5 +1,6 @@
 #include "node/worker/tracking/broadcast.h"
 
+#include "base/compare.h"
 #include "core/access/permit.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/tracking/invalidation.h"
@@ -69,9 +70,7 @@ static int compare_changes(const void *a, const void *b) {
     const struct change *first = a;
     const struct change *second = b;
     const int order = span_compare(first->key, second->key);
-    return order != 0 ? order
-                      : (first->origin.database > second->origin.database) -
-                            (first->origin.database < second->origin.database);
+    return order != 0 ? order : COMPARE(first->origin.database, second->origin.database);
 }
 
 /* The batch points into `collected`, which is not empty. A key that several clients have changed

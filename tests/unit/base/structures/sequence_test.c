@@ -1,5 +1,6 @@
 #include "base/structures/sequence.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 #include "base/random.h"
 
@@ -211,7 +212,7 @@ END_TEST
 static int compare(const void *context, struct span element) {
     uint64_t sought = *(const uint64_t *)context;
     uint64_t number = number_of(element);
-    return (sought > number) - (sought < number);
+    return COMPARE(sought, number);
 }
 
 static uint64_t find(const struct fixture *fixture, uint64_t number) {

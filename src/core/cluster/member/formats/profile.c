@@ -1,5 +1,6 @@
 #include "core/cluster/member/formats/profile.h"
 
+#include "base/compare.h"
 #include "base/hash/hash.h"
 #include "base/hash/hmac.h"
 #include "base/memory.h"
@@ -14,10 +15,11 @@ static size_t size_for(size_t name_count) {
     return sizeof(struct profile) + name_count * sizeof(uint64_t);
 }
 
+/* Orders names by their numeric value. */
 static int compare_names(const void *a, const void *b) {
     uint64_t one = *(const uint64_t *)a;
     uint64_t other = *(const uint64_t *)b;
-    return (one > other) - (one < other);
+    return COMPARE(one, other);
 }
 
 static uint64_t hash_of(struct span bytes, uint64_t seed) {
