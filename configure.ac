@@ -37,6 +37,9 @@ AC_ARG_WITH([systemdsystemunitdir],
 dnl The dialect and the warnings are ours; CFLAGS stays the user's (-g -O2 by default). NDEBUG is
 dnl never defined: assertions are part of the program.
 TARN_CFLAGS="-std=gnu11 -pthread -Wall -Wextra -Wshadow -Wconversion"
+dnl On arm64, the compiler would fuse multiplications and additions. That changes their rounding, so
+dnl coordinates and distances would differ from those on x86-64.
+TARN_CFLAGS="$TARN_CFLAGS -ffp-contract=off"
 AS_IF([test "x$enable_werror" = xyes], [TARN_CFLAGS="$TARN_CFLAGS -Werror"])
 AS_IF([test "x$enable_checks" = xyes], [AC_DEFINE([TARN_CHECKS], [1], [This is a test build.])])
 
