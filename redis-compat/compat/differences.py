@@ -8,13 +8,17 @@ A row with `decimals` allows only replies that are equal once their numbers are 
 A row with `added` allows only texts that are equal once that pattern is removed from Tarn's.
 
 A row with `versions` holds only beside a reference of these versions. Beside others it is as if it were not
-there, and `>differs` compares the two replies. Likewise, a row with `arrangements` holds only in these.
+there, and `>differs` compares the two replies. Likewise, a row with `arrangements` holds only in these, and
+a row with `architecture` only beside a reference that was built for it.
 """
 
 import re
 
+from .server import reference_architecture
+
 NAME_LISTS = ("info-missing", "config-missing", "config-differs")
-FIELDS = ("command", "redis", "tarn", "reason", "versions", "arrangements", "decimals", "added") + NAME_LISTS
+FIELDS = ("command", "redis", "tarn", "reason", "versions", "arrangements", "architecture", "decimals",
+          "added") + NAME_LISTS
 
 
 class DifferencesError(Exception):
@@ -81,6 +85,7 @@ class Differences:
             if "reason" not in row.fields:
                 raise DifferencesError("line %d: %s has no reason" % (row.line, row.name))
             row.is_in_force = (row.holds(version) and
+                               row.fields.get("architecture") in (None, reference_architecture()) and
                                arrangement in row.fields.get("arrangements", arrangement).split())
 
     def read(self, lines):

@@ -105,6 +105,14 @@ def reference_version():
     return tuple(int(number) for number in version.group(1).split(b"."))
 
 
+@functools.lru_cache()
+def reference_architecture() -> str:
+    """Returns "arm64" or "other". The reference may run under an emulator, so its ELF header decides."""
+    with open(shutil.which(REDIS_SERVER) or REDIS_SERVER, "rb") as program:
+        header = program.read(20)
+    return "arm64" if header.startswith(b"\x7fELF") and header.endswith(b"\xb7\x00") else "other"
+
+
 def die_with_parent():
     LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
 
