@@ -404,11 +404,19 @@ static void links_end(struct node *node) {
     }
 }
 
-/* Refuses the newcomer if the node is linked with another process of its ID, as the bus does. */
+/* Refuses the newcomer if the node is linked with another process of its ID, unless that link
+ * yields. The bus does the same. */
 static bool refuse_duplicate(struct node *node, struct node *newcomer) {
     const struct world *world = node->world;
     const size_t old = world_find_from(node, &newcomer->id)->number;
     if (!node->is_linked[old]) {
+        return false;
+    }
+    if (old != newcomer->number && member_link_yields(node->member, &newcomer->id)) {
+        struct node *other = &world->nodes[old];
+        node->is_linked[old] = other->is_linked[node->number] = false;
+        member_link_down(node->member, &other->id, false, world_clock(node));
+        member_link_down(other->member, &node->id, false, world_clock(other));
         return false;
     }
     const struct duplicate_claim claim = {.process = newcomer->process,

@@ -9,6 +9,7 @@
  */
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/decisions/config/member_overrides.h"
+#include "core/cluster/member/decisions/identity/member_recovery.h"
 #include "core/cluster/member/formats/member_bus.h"
 #include "core/cluster/member/formats/member_file.h"
 #include "core/cluster/member/safety/member_stop.h"
@@ -919,6 +920,96 @@ static void clone_a_restarting_node(struct run *run) {
     recovers(run, "the original takes its place back");
 }
 
+/* Whether the node is a primary according to its own topology. */
+static bool is_listed_primary(const struct node *node) {
+    return map_is_primary(node->map, map_find(node->map, node->id.bytes));
+}
+
+/* Isolates a running clone, and makes it the primary of a recovered cluster. */
+static void recover_clone(struct node *clone) {
+    struct world *world = clone->world;
+    set_isolated(clone, true);
+    AWAIT(world, world_status(clone).lacks_leader, "an isolated clone has no leader");
+    if (world->broken != NULL) {
+        return;
+    }
+    member_override(clone->member, 1, world_clock(clone));
+    AWAIT(world, world_status(clone).is_leader, "a clone creates a recovered cluster");
+    pass(world, 1000);
+    if (!is_listed_primary(clone)) {
+        member_fail_over(clone->member, 1, MEMBER_TAKEOVER, world_clock(clone));
+    }
+    AWAIT(world, is_listed_primary(clone), "a clone takes over its shard");
+}
+
+/* Runs the world, and checks that the shard mates of the node stay in GROUP and are not fenced. */
+static void expect_undisturbed(const struct node *node, const struct raft_id *group) {
+    struct world *world = node->world;
+    for (uint64_t turn = 0; turn < 1600 && world->broken == NULL; turn++) {
+        world_turn(world);
+        for (size_t i = 1; i < COPIES; i++) {
+            const struct node *mate = mate_of(node, i);
+            world_that(world, mate->member == NULL || member_recovery_fence(mate->member) == NULL,
+                       "a drill fences no production node");
+            world_that(world, raft_id_equal(&mate->group, group),
+                       "no production node joins a drill");
+        }
+    }
+}
+
+/* Restarts none, one or both of the node's shard mates. */
+static void restart_some_mates(const struct node *node) {
+    for (size_t i = 1; i < COPIES; i++) {
+        if (world_below(node->world, 2) == 0) {
+            restart_soon(mate_of(node, i));
+        }
+    }
+}
+
+/* Recovers the clone of a stopped node, and connects it with production. The clone has the
+ * original's address, or another one. There it may have joined production before the drill. */
+static void drill_with_a_stopped_node(struct run *run) {
+    struct world *world = run->world;
+    world->settings.requires_full_coverage = false;
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    struct node *node = any_member(run);
+    const struct raft_id group = node->group;
+    const bool keeps_address = world->seed % 4 == 0;
+    const bool joins_first = world->seed % 4 == 1;
+    save_image(run, node);
+    world_stop(node, false);
+    if (world->seed % 4 == 2) {
+        restart_soon(mate_of(node, 1)); /* as if an outage had taken the node */
+        restart_soon(mate_of(node, 2));
+    }
+    pass(world, 10000);
+    world->is_split = world->is_overridden = true;
+    struct node *clone = keeps_address ? node : &world->nodes[COPIES];
+    node->was_wiped = node->has_own_history = clone->has_own_history = true;
+    clone->peers = node->peers;
+    set_isolated(clone, !joins_first);
+    restart_from(&run->images[node->number], clone);
+    pass(world, 4000);
+    recover_clone(clone);
+    if (world->seed % 4 != 2) {
+        restart_some_mates(node);
+    }
+    pass(world, 4000);
+    set_isolated(clone, false);
+    expect_undisturbed(node, &group);
+    world_that(world, reports(mate_of(node, 1), "If it is a drill"), "production warns of a drill");
+    restart_some_mates(node);
+    expect_undisturbed(node, &group);
+    if (keeps_address) {
+        restart_from_image(run, node);
+    } else {
+        restart_soon(node);
+    }
+    recovers(run, "the original returns, even while the drill runs");
+}
+
 /* ---- one list, one cluster ---- */
 
 static void delete_the_cluster_directory(struct run *run) {
@@ -1259,6 +1350,7 @@ static bool run_seed(uint64_t seed, void *totals) {
         restore_the_only_voter_in_an_outage,
         reconnect_before_an_election,
         reassign_a_replica_and_back,
+        drill_with_a_stopped_node,
     };
     bool has_passed = true;
     for (size_t i = 0; i < sizeof(scenarios) / sizeof(*scenarios); i++) {

@@ -524,11 +524,13 @@ static void link_proved(struct link *link) {
     }
     struct link *old = find(links, &link->peer);
     link->duplicate.process = bus_link_peer_process(link->bus);
-    if (old != NULL && !old->is_ending && refuse_duplicate(old, link)) {
+    const bool yields = old != NULL && old->duplicate.process != link->duplicate.process &&
+                        links->outlet.yields(links->outlet.context, &link->peer);
+    if (old != NULL && !old->is_ending && !yields && refuse_duplicate(old, link)) {
         return;
     }
     bool is_self = raft_id_equal(&link->peer, &links->self);
-    if (is_self || (old != NULL && stays(old, link))) {
+    if (is_self || (old != NULL && !yields && stays(old, link))) {
         link_end(link, "", false);
         if (!link->is_connector) {
             return;

@@ -66,6 +66,8 @@ struct cluster_links_outlet {
     bool (*receive)(void *context, const struct raft_id *id, unsigned kind, struct span body);
     /* Appends the briefing for a process that is refused as a duplicate. */
     void (*brief)(void *context, struct buffer *out);
+    /* Whether the node's link gives way to another process with the same ID. */
+    bool (*yields)(void *context, const struct raft_id *id);
 };
 
 struct cluster_links_settings {

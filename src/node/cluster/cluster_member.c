@@ -389,6 +389,12 @@ static void link_brief(void *context, struct buffer *out) {
     member_briefing_write(part->member, out);
 }
 
+/* Whether another process with this ID may take over the link. */
+static bool link_yields(void *context, const struct raft_id *id) {
+    const struct cluster_member *part = context;
+    return member_link_yields(part->member, id);
+}
+
 static void publications_step(const struct cluster_member *part) {
     cluster_publications_send(part->seat->publications, part->links, part->member, &part->self);
     cluster_publications_deliver(part->seat->publications);
@@ -905,7 +911,8 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
                    .up = link_up,
                    .down = link_down,
                    .receive = link_receive,
-                   .brief = link_brief},
+                   .brief = link_brief,
+                   .yields = link_yields},
         .settings = &settings->links,
     });
     part->port_probes = port_probes_new(seat, settings);

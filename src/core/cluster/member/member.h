@@ -247,6 +247,9 @@ void member_link_down(struct member *member, const struct raft_id *id, bool is_d
 /* Takes the flags of a BUS_DUPLICATE (duplicate.h). Returns true if this process must leave the bus
  * until it is restarted. If each process is linked with some members, the younger one leaves. */
 bool member_duplicate_told(struct member *member, unsigned flags);
+/* Whether the link with this node gives way to another process with the same ID. That is so if the
+ * linked process has left for a recovered cluster: a drill must not lock out the original node. */
+bool member_link_yields(const struct member *member, const struct raft_id *id);
 
 /* The node, which may be this one, has answered at the target with this peer_name. Precedes
  * member_link_up(). */

@@ -15,6 +15,7 @@
 /* Permanent. */
 enum note_key {
     NOTE_STANDING = 0,   /* peers/peers_provisional.c */
+    NOTE_WITNESS = 1,    /* identity/member_recovery.c */
     NOTE_FORK = 8,       /* config/member_salvage.h */
     NOTE_SALVAGE = 9,    /* likewise */
     NOTE_RESETS = 10,    /* likewise */

@@ -26,9 +26,10 @@ static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
     [WEAKNESS_TWO_CLUSTERS] =
         {"two_clusters",
          "The cluster was re-created by CLUSTER OVERRIDE, but the old cluster is still running",
-         "both may accept writes for the same slots, unless the old nodes are fenced. To merge "
-         "them, run tarn-cluster recover with a node of each cluster. The new cluster's data is "
-         "kept, and writes that only the old cluster accepted are saved in divergence/"},
+         "both may accept writes for the same slots, unless the old nodes are fenced. Stop the new "
+         "cluster if it is a drill. Otherwise, merge them: run tarn-cluster recover with a node of "
+         "each. The new cluster's data is kept, and writes that only the old cluster accepted are "
+         "saved in divergence/"},
     [WEAKNESS_NO_MAJORITY] =
         {"no_majority", "No majority of the voters is reachable",
          "failover and cluster topology changes are not possible. If the voters' addresses have "

@@ -307,6 +307,7 @@ enum raft_store_status member_open(const struct member_plan *plan, uint64_t now_
     *opened = member;
     if (has_log) {
         member_identity_open(member);
+        member_recovery_open(member);
         member_hints_load(member);
     }
     member_settle(member);
@@ -483,7 +484,7 @@ static void own_received(struct member *member, struct member_node *node,
         member_sites_received(member, node, message->bytes);
         break;
     case MEMBER_RECOVERY:
-        member_recovery_received(member, message);
+        member_recovery_received(member, node, message);
         break;
     case MEMBER_WHERE:
     case MEMBER_ADDRESSES:
@@ -580,7 +581,7 @@ static void direct_received(struct member *member, struct member_node *node,
         node->is_greeted = true;
         own_received(member, node, message);
     } else if (message->kind == MEMBER_RECOVERY) {
-        member_recovery_received(member, message);
+        member_recovery_received(member, node, message);
     } else {
         member_foreign_received(member, node, message);
     }

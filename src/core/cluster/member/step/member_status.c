@@ -45,13 +45,14 @@ static bool is_held_up(const struct member *member) {
     return false;
 }
 
-/* Returns why this node takes no part in its cluster or serves no keys, or NULL. */
+/* Returns why this node takes no part in its cluster or serves no keys, or a warning about a drill,
+ * or NULL. */
 static const char *problem_of(const struct member *member) {
     if (member->raft->problem.length != 0) {
         return member->raft->problem.bytes;
     }
     const char *problem = member_identity_problem(member);
-    return problem != NULL ? problem : member_recovery_fence(member);
+    return problem != NULL ? problem : member_recovery_problem(member);
 }
 
 void member_status_read(const struct member *member, struct member_status *status) {

@@ -1,4 +1,5 @@
 /* The fence of the old cluster after CLUSTER OVERRIDE, and drills that must not cause one. */
+#include "base/hash/hash.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/identity/member_recovery.h"
 #include "core/cluster/member/formats/member_file.h"
@@ -300,6 +301,71 @@ START_TEST(an_old_primary_stays_fenced_after_its_cluster_has_lost_the_leader) {
 }
 END_TEST
 
+/* Stops all three nodes, and recovers from node 2 in this subnet. With IS_LATE, the other two
+ * outlive it. */
+static void recover_after_a_restart(bool is_late, unsigned subnet) {
+    form(3, 3, 2);
+    world_stop(&nodes[2], false);
+    pass_ms(is_late ? LONG_MS : 0);
+    world_stop(&nodes[0], false);
+    world_stop(&nodes[1], false);
+    nodes[2].subnet = subnet;
+    world_start(&nodes[2]);
+    recover(&nodes[2]);
+}
+
+START_TEST(a_restarted_survivor_fences_only_nodes_that_were_lost_in_the_same_outage) {
+    recover_after_a_restart(_i, 0);
+    isolate(2, 3, true);
+    world_start(&nodes[0]);
+    world_start(&nodes[1]);
+    pass_ms(LONG_MS);
+    isolate(2, 3, false);
+    AWAIT(world_status(&nodes[0]).problem != NULL && world_status(&nodes[1]).problem != NULL);
+    pass_ms(500);
+    expect_lasting(!_i);
+    end();
+}
+END_TEST
+
+START_TEST(a_node_that_outlived_a_moved_survivor_joins_it_only_on_request) {
+    recover_after_a_restart(true, 1);
+    const size_t late = 1;
+    world_start(&nodes[late]);
+    pass_ms(LONG_MS);
+    ck_assert(!raft_id_equal(&nodes[late].group, &nodes[2].group));
+    world_meet(&nodes[_i ? late : 2], &nodes[_i ? 2 : late], TICKET);
+    AWAIT(raft_id_equal(&nodes[late].group, &nodes[2].group));
+    end();
+}
+END_TEST
+
+START_TEST(survivors_that_met_during_the_outage_join_the_recovery) {
+    form(5, 5, 4);
+    size_t seed = 1;
+    while (world_status(&nodes[seed]).is_voter) {
+        seed++;
+    }
+    world_stop(&nodes[seed], false);
+    pass_ms(LONG_MS);
+    for (size_t i = 0; i < 5; i++) {
+        if (world_status(&nodes[i]).is_voter) {
+            world_stop(&nodes[i], false);
+        }
+    }
+    pass_ms(LONG_MS);
+    nodes[seed].subnet = 1;
+    world_start(&nodes[seed]);
+    AWAIT(world_status(&nodes[seed]).lacks_leader);
+    member_override(nodes[seed].member, TICKET, world_clock(&nodes[seed]));
+    ck_assert_str_eq(await(), "");
+    for (size_t i = 0; i < 5; i++) {
+        AWAIT(nodes[i].member == NULL || raft_id_equal(&nodes[i].group, &nodes[seed].group));
+    }
+    end();
+}
+END_TEST
+
 /* ---- drills ---- */
 
 /* Gives node 3 a copy of node 2's cluster files, and recovers it in isolation. Node 4 joins it. */
@@ -363,19 +429,27 @@ END_TEST
 
 /* ---- single messages ---- */
 
-/* Writes a report that node 2 has just joined the recovered cluster. */
+/* Writes a report's entry for a node that has just joined, and has kept its address. */
+static void put_entry(struct buffer *body, const struct node *node) {
+    const struct map_facts *facts = &node->member->facts;
+    fields_put_id(body, &node->id);
+    fields_put_u64(body, 1);
+    fields_put_u64(body, XXH3_64bits_withSeed(facts->ip, strlen(facts->ip), facts->bus_port));
+}
+
+/* Writes a report of a recovered cluster that serves, has a witness, and consists of node 2. */
 static void put_report(struct buffer *body) {
     fields_put_u8(body, 1);
+    fields_put_u8(body, 3);
     fields_put_id(body, &nodes[0].group);
     fields_put_id(body, &nodes[2].group);
-    fields_put_id(body, &nodes[2].id);
-    fields_put_u64(body, 1);
+    put_entry(body, &nodes[2]);
 }
 
 /* Gives node 0 a message of its own group, and returns whether the node is fenced afterward. */
 static bool fences(struct span body) {
     member_recovery_received(
-        nodes[0].member,
+        nodes[0].member, member_node_find(nodes[0].member, &nodes[1].id),
         &(struct member_message){.kind = MEMBER_RECOVERY, .group = nodes[0].group, .bytes = body});
     pass_ms(200);
     return is_fenced(&nodes[0]);
@@ -385,8 +459,7 @@ START_TEST(a_report_that_also_lists_a_running_member_fences_nobody) {
     split();
     struct buffer body = BUFFER_EMPTY;
     put_report(&body);
-    fields_put_id(&body, &nodes[1].id);
-    fields_put_u64(&body, 1);
+    put_entry(&body, &nodes[1]);
     ck_assert(!fences(buffer_span(&body)));
     buffer_free(&body);
     end();
@@ -423,6 +496,7 @@ int main(void) {
         a_removed_node_that_restarts_is_fenced,
         a_restarted_old_node_is_fenced_by_its_first_link,
         an_old_primary_stays_fenced_after_its_cluster_has_lost_the_leader,
+        survivors_that_met_during_the_outage_join_the_recovery,
         a_drill_fences_nobody_while_the_original_runs_or_after_it_has_stopped,
         a_report_that_also_lists_a_running_member_fences_nobody,
     };
@@ -431,6 +505,8 @@ int main(void) {
         either_merge_ends_the_fence_and_only_the_winner_serves,
         a_drill_fences_nobody_if_the_original_stops_before_the_first_contact,
         a_truncated_report_or_fence_is_ignored,
+        a_restarted_survivor_fences_only_nodes_that_were_lost_in_the_same_outage,
+        a_node_that_outlived_a_moved_survivor_joins_it_only_on_request,
     };
     Suite *suite = unit_suite("member_recovery", tests, UNIT_COUNT(tests));
     TCase *variants = tcase_create("variants");

@@ -1,8 +1,10 @@
 #include "core/cluster/member/decisions/identity/member_recovery.h"
 
+#include "base/hash/hash.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
+#include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/store/features.h"
 
@@ -10,27 +12,47 @@
 #define REPORT_BEATS 10
 /* Node timeouts for which a report fences. A failover in either cluster must not lift the fence. */
 #define FENCE_TIMEOUTS 3
-#define ENTRY_BYTES (RAFT_ID_BYTES + sizeof(uint64_t))
+#define ENTRY_BYTES (RAFT_ID_BYTES + 2 * sizeof(uint64_t))
 
-/* utils/tarn_cluster/findings_membership.py recognizes the beginning of this text. */
+/* utils/tarn_cluster/findings_membership.py recognizes the beginnings of these two texts. */
 static const char superseded[] =
     "A recovered cluster has replaced this node's cluster. This node keeps its data, but serves no "
     "keys while the recovered cluster is reachable and serves. To merge the two, run tarn-cluster "
     "recover with a node of each";
+static const char doubted[] =
+    "A recovered cluster may have started from a copy of a member's data directory, so it does not "
+    "fence this node. If it is a drill, stop it or block its cluster bus. Do not merge a drill, "
+    "because its data would replace this cluster's data";
 static const char removed[] =
     "A recovery has removed this node as lost. This node keeps its data, but serves no keys. To "
     "add it again, move its data directory aside and restart it";
 
 /* Permanent. */
 enum message_type { TYPE_REPORT = 1, TYPE_FENCE = 2 };
+enum report_flag { REPORT_SERVES = 1, REPORT_IS_WITNESSED = 2 };
 
 struct report {
+    unsigned flags;
     struct raft_id old;
     struct raft_id recovered;
     struct span entries;
+    uint64_t arrived_ms; /* set by the receiver */
 };
 
-enum verdict { VERDICT_NONE, VERDICT_FENCE, VERDICT_CLONE };
+struct report_entry {
+    struct raft_id id;
+    uint64_t age_ms;
+    uint64_t address;
+};
+
+/* What an old node concludes from a report. */
+struct verdict {
+    size_t former;       /* reported members that the old topology lists; of these: */
+    size_t missing;      /* are no longer in the old cluster */
+    size_t elsewhere;    /* have another address, and had failed before this node lost its leader */
+    bool is_clone;       /* invariant 3 */
+    bool may_be_a_clone; /* invariant 5 */
+};
 
 /* ---- messages ---- */
 
@@ -38,6 +60,7 @@ enum verdict { VERDICT_NONE, VERDICT_FENCE, VERDICT_CLONE };
 static bool report_read(struct span bytes, struct report *report) {
     struct fields fields = {.rest = bytes};
     const unsigned type = fields_take_u8(&fields);
+    report->flags = fields_take_u8(&fields);
     report->old = fields_take_id(&fields);
     report->recovered = fields_take_id(&fields);
     report->entries = fields.rest;
@@ -59,7 +82,28 @@ static bool is_in_group(const struct member *member, const struct member_node *n
     return node == member_self(member) || raft_id_equal(&node->group, &member->file.group);
 }
 
+/* Returns a hash of a node's address. An announced hostname counts instead of the IP address,
+ * because a pod keeps only its name when it restarts. */
+static uint64_t address_hash(const struct map_facts *facts) {
+    const char *host = facts->hostname[0] != '\0' ? facts->hostname : facts->ip;
+    return XXH3_64bits_withSeed(host, strlen(host), facts->bus_port);
+}
+
 /* ---- in the recovered cluster ---- */
+
+/* Whether the node that replaced the group OLD was a witness of its loss. */
+static bool is_witnessed(const struct member *member, const struct raft_id *old) {
+    struct note note;
+    notes_read(&member->state, NOTE_WITNESS, &note, 1);
+    return note.minor != 0 && note.major == bytes_load_u64(old->bytes);
+}
+
+/* Returns the hash of a member's current address. This node may have learned its own address from
+ * the last hello, which the topology does not show yet. */
+static uint64_t current_address(const struct member *member, uint16_t place) {
+    const bool is_known = place == member_me(member) && member->facts.ip[0] != '\0';
+    return address_hash(is_known ? &member->facts : &member->state.map->nodes[place].facts);
+}
 
 /* Whether this node's cluster has a leader, and serves keys according to its topology. */
 static bool cluster_serves(const struct member *member) {
@@ -91,14 +135,18 @@ static bool is_old(const struct member *member, const struct member_node *node) 
 static void report_send(struct member *member, const struct member_node *target) {
     struct buffer bytes = BUFFER_EMPTY;
     fields_put_u8(&bytes, TYPE_REPORT);
+    fields_put_u8(&bytes, (cluster_serves(member) ? REPORT_SERVES : 0) |
+                              (is_witnessed(member, &target->group) ? REPORT_IS_WITNESSED : 0));
     fields_put_id(&bytes, &target->group);
     fields_put_id(&bytes, &member->file.group);
     for (size_t i = 0; i < member->node_count; i++) {
         const struct member_node *node = &member->nodes[i];
-        if (node->recovery->joined_ms != 0 &&
-            map_find(member->state.map, node->id.bytes) != MAP_NOBODY) {
+        const uint16_t place = map_find(member->state.map, node->id.bytes);
+        if (place != MAP_NOBODY && (node->recovery->joined_ms != 0 || i == 0)) {
+            const uint64_t joined_ms = node->recovery->joined_ms;
             fields_put_id(&bytes, &node->id);
-            fields_put_u64(&bytes, member->now_ms - node->recovery->joined_ms);
+            fields_put_u64(&bytes, joined_ms == 0 ? 0 : member->now_ms - joined_ms);
+            fields_put_u64(&bytes, current_address(member, place));
         }
     }
     send_bytes(member, &target->id, buffer_span(&bytes));
@@ -116,28 +164,74 @@ static bool is_missing(struct member *member, uint16_t place, const struct repor
             (node->is_greeted && raft_id_equal(&node->group, &report->recovered)));
 }
 
-/* Applies invariants 2 and 3 to the pending report. A node that the old cluster has removed does
- * not count, because its disk may have been kept for a drill. */
-static enum verdict judge(struct member *member, const struct report *report) {
-    size_t former = 0;
-    size_t missing = 0;
+/* Whether this node has known no leader for a node timeout. */
+static bool lacks_leader(const struct member *member) {
+    return member->lost_ms != 0 && member->now_ms - member->lost_ms >= member->timing.failed_ms;
+}
+
+/* Adds one former member to the verdict on a report. */
+static void judge_member(struct member *member, const struct report *report,
+                         const struct report_entry *entry, struct verdict *verdict) {
+    const uint16_t place = map_find(member->state.map, entry->id.bytes);
+    const struct map_node *listed = &member->state.map->nodes[place];
+    const struct member_node *node = member_node_at(member, place);
+    const struct recovery_peer *peer = node->recovery;
+    const uint64_t absent_ms =
+        report->arrived_ms > peer->present_ms ? report->arrived_ms - peer->present_ms : 0;
+    const bool was_lost_in_outage = peer->was_working && peer->heard_ms == 0;
+    const bool has_come_back = member->lost_ms != 0 && peer->linked_ms > member->lost_ms;
+    const bool has_moved = entry->address != address_hash(&listed->facts);
+    verdict->former++;
+    verdict->missing += is_missing(member, place, report);
+    verdict->elsewhere += has_moved && listed->has_failed && !has_come_back;
+    verdict->is_clone |=
+        node == member_self(member) ||
+        (peer->present_ms != 0 && entry->age_ms > absent_ms + member->timing.failed_ms);
+    verdict->may_be_a_clone |=
+        has_moved || ((report->flags & REPORT_IS_WITNESSED) == 0 && !was_lost_in_outage);
+}
+
+/* Applies invariants 2, 3 and 5 to a report. A node that the old cluster has removed does not
+ * count, because its disk may have been kept for a drill. */
+static struct verdict judge(struct member *member, const struct report *report) {
+    struct verdict verdict = {.is_clone =
+                                  raft_id_equal(&report->recovered, &member->recovery->clone)};
     for (struct fields entries = {.rest = report->entries}; entries.rest.length > 0;) {
-        const struct raft_id id = fields_take_id(&entries);
-        const uint64_t age_ms = fields_take_u64(&entries);
-        const uint16_t place = map_find(member->state.map, id.bytes);
-        if (place == MAP_NOBODY) {
-            continue;
+        struct report_entry entry = {.id = fields_take_id(&entries)};
+        entry.age_ms = fields_take_u64(&entries);
+        entry.address = fields_take_u64(&entries);
+        if (map_find(member->state.map, entry.id.bytes) != MAP_NOBODY) {
+            judge_member(member, report, &entry, &verdict);
         }
-        const uint64_t present_ms = member_node_at(member, place)->recovery->present_ms;
-        const uint64_t report_ms = member->recovery->report_ms;
-        const uint64_t absent_ms = report_ms > present_ms ? report_ms - present_ms : 0;
-        if (present_ms != 0 && age_ms > absent_ms + member->timing.failed_ms) {
-            return VERDICT_CLONE;
-        }
-        former++;
-        missing += is_missing(member, place, report);
     }
-    return former > 0 && missing == former ? VERDICT_FENCE : VERDICT_NONE;
+    verdict.may_be_a_clone |= verdict.is_clone;
+    return verdict;
+}
+
+/* Records whether a report that has just arrived may come from a drill, and warns of that. */
+static void note_doubts(struct member *member, const struct member_node *sender,
+                        const struct report *report) {
+    struct member_recovery *recovery = member->recovery;
+    const struct verdict verdict = judge(member, report);
+    const bool is_doubted = verdict.may_be_a_clone || verdict.former == 0;
+    struct recovery_peer *peer = sender->recovery;
+    const bool was_shunned = peer->is_shunned && raft_id_equal(&peer->doubted, &report->recovered);
+    peer->doubted = is_doubted ? report->recovered : RAFT_ID_NONE;
+    peer->is_shunned = was_shunned || verdict.is_clone || member_hears_voters(member) ||
+                       (verdict.former > 0 && verdict.elsewhere == verdict.former);
+    if (verdict.is_clone && !raft_id_equal(&report->recovered, &recovery->clone)) {
+        char group[MAP_ID_TEXT_BYTES];
+        recovery->clone = report->recovered;
+        member_say(member, MEMBER_WARNING,
+                   "Cluster %s was recovered from a copy of a running node's data directory. This "
+                   "cluster keeps serving. Stop the copy, or block its cluster bus.",
+                   map_id_format(group, report->recovered.bytes));
+    } else if (is_doubted && member->now_ms >= recovery->doubted_until_ms) {
+        member_say(member, MEMBER_WARNING, "%s.", doubted);
+    }
+    if (is_doubted) {
+        recovery->doubted_until_ms = member->now_ms + FENCE_TIMEOUTS * member->timing.failed_ms;
+    }
 }
 
 /* Tells a node of this group how long the fence still lasts. */
@@ -157,17 +251,11 @@ static void fence_extend(struct member *member, uint64_t duration_ms) {
     }
 }
 
-/* Judges the report, and fences the old cluster or remembers the clone. */
+/* Fences the old cluster if the report shows that a real recovery has replaced it. */
 static void decide(struct member *member, const struct report *report) {
-    const enum verdict verdict = judge(member, report);
-    if (verdict == VERDICT_CLONE) {
-        char group[MAP_ID_TEXT_BYTES];
-        member->recovery->clone = report->recovered;
-        member_say(member, MEMBER_WARNING,
-                   "Cluster %s was recovered from a copy of a running node's data directory. This "
-                   "cluster keeps serving. Stop the copy, or block its cluster bus.",
-                   map_id_format(group, report->recovered.bytes));
-    } else if (verdict == VERDICT_FENCE) {
+    const struct verdict verdict = judge(member, report);
+    if ((report->flags & REPORT_SERVES) != 0 && !verdict.may_be_a_clone && verdict.former > 0 &&
+        verdict.missing == verdict.former) {
         fence_extend(member, FENCE_TIMEOUTS * member->timing.failed_ms);
         for (uint16_t i = 0; i < member->state.map->nodes_count; i++) {
             const struct member_node *node = member_node_at(member, i);
@@ -182,21 +270,19 @@ static void decide(struct member *member, const struct report *report) {
  * waits for up to a node timeout, so that a new leader is fenced before its first lease. */
 static void settle_report(struct member *member) {
     struct member_recovery *recovery = member->recovery;
-    struct report report;
+    struct report report = {.arrived_ms = recovery->report_ms};
     if (recovery->report.length == 0 || member->now_ms < recovery->next_ms) {
         return;
     }
     const bool is_valid = report_read(buffer_span(&recovery->report), &report);
     ASSERT(is_valid);
     const struct raft_id leader = member_leader(member);
-    const bool lacks_leader =
-        member->lost_ms != 0 && member->now_ms - member->lost_ms >= member->timing.failed_ms;
     if (member_me(member) == MAP_NOBODY ||
         member->now_ms - recovery->report_ms > member->timing.failed_ms) {
         buffer_clear(&recovery->report);
         return;
     }
-    if (member->leads_since_ms != 0 || lacks_leader) {
+    if (member->leads_since_ms != 0 || lacks_leader(member)) {
         decide(member, &report);
     } else if (!raft_id_is_none(&leader) && !raft_id_equal(&leader, &member->file.id)) {
         send_bytes(member, &leader, buffer_span(&recovery->report));
@@ -227,6 +313,9 @@ static void observe(const struct member *member, const struct member_node *node)
     if (peer->joined_ms == 0 && (is_self || node->is_greeted) && is_in_group(member, node)) {
         peer->joined_ms = member->now_ms;
     }
+    if (node->is_linked && node->is_greeted && is_in_group(member, node)) {
+        peer->linked_ms = member->now_ms;
+    }
     const uint64_t direct_ms = node->is_heard ? node->heard_ms : 0;
     const uint64_t heard_ms = direct_ms > node->census_ms ? direct_ms : node->census_ms;
     if (peer->heard_ms == 0 || heard_ms > peer->heard_ms + member->timing.failed_ms) {
@@ -238,31 +327,56 @@ static void observe(const struct member *member, const struct member_node *node)
     }
 }
 
+void member_recovery_open(struct member *member) {
+    const struct map *map = member->state.map;
+    const uint16_t me = member_me(member);
+    if (me == MAP_NOBODY || map->nodes_count == 1) {
+        return;
+    }
+    member->recovery->stored_address = address_hash(&map->nodes[me].facts);
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        member_node_at(member, i)->recovery->was_working = !map->nodes[i].has_failed;
+    }
+}
+
+void member_recovery_note_witness(const struct member *member, struct member_state *first) {
+    const uint64_t stored = member->recovery->stored_address;
+    if (stored == 0 || stored == current_address(member, member_me(member))) {
+        const struct note note = {.major = bytes_load_u64(member->file.group.bytes), .minor = 1};
+        const struct member_entry entry = note_entry(first, NOTE_WITNESS, note);
+        member_state_put_ticket(first, &entry);
+    }
+}
+
 void member_recovery_beat(struct member *member) {
     for (size_t i = 0; i < member->node_count; i++) {
         observe(member, &member->nodes[i]);
     }
     for (size_t i = 1; member->beats % REPORT_BEATS == 0 && i < member->node_count; i++) {
-        if (is_old(member, &member->nodes[i]) && cluster_serves(member)) {
+        if (is_old(member, &member->nodes[i])) {
             report_send(member, &member->nodes[i]);
         }
     }
 }
 
 void member_recovery_greet(struct member *member, const struct member_node *node) {
-    if (is_old(member, node) && cluster_serves(member)) {
+    if (is_old(member, node)) {
         report_send(member, node);
     } else if (is_in_group(member, node) && member->now_ms < member->recovery->until_ms) {
         fence_send(member, node);
     }
 }
 
-void member_recovery_received(struct member *member, const struct member_message *message) {
+void member_recovery_received(struct member *member, const struct member_node *node,
+                              const struct member_message *message) {
     struct member_recovery *recovery = member->recovery;
-    struct report report;
+    struct report report = {.arrived_ms = member->now_ms};
     if (report_read(message->bytes, &report)) {
-        if (raft_id_equal(&report.old, &member->file.group) &&
-            !raft_id_equal(&report.recovered, &recovery->clone)) {
+        if (!raft_id_equal(&report.old, &member->file.group) || member_me(member) == MAP_NOBODY) {
+            return;
+        }
+        note_doubts(member, node, &report);
+        if (!raft_id_equal(&report.recovered, &recovery->clone)) {
             buffer_clear(&recovery->report);
             buffer_append_span(&recovery->report, message->bytes);
             recovery->report_ms = member->now_ms;
@@ -316,6 +430,21 @@ void member_recovery_forget(struct member *member) {
     }
     buffer_free(&member->recovery->report);
     member->recovery->until_ms = 0;
+    member->recovery->doubted_until_ms = 0;
+    member->recovery->stored_address = 0;
+}
+
+bool member_recovery_may_follow(const struct member *member, const struct member_node *node,
+                                bool can_elect) {
+    const struct recovery_peer *peer = node->recovery;
+    return !raft_id_equal(&peer->doubted, &node->group) ||
+           (!peer->is_shunned && !can_elect && lacks_leader(member));
+}
+
+const char *member_recovery_problem(const struct member *member) {
+    const struct member_recovery *recovery = member->recovery;
+    return recovery->fence == NULL && member->now_ms < recovery->doubted_until_ms ? doubted
+                                                                                  : recovery->fence;
 }
 
 const char *member_recovery_fence(const struct member *member) {

@@ -85,11 +85,9 @@ static void begin_propose(struct member *member, const struct raft_id *group,
     member_propose_entry(member, &entry, &nothing, begin_done, 0, member_wish_ms(member));
 }
 
-/* Whether this node's group has recently had a leader, and has enough voters to elect another. */
-static bool expects_leader(const struct member *member) {
-    const uint64_t led_ms = member->joining->led_ms;
-    if (led_ms == 0 || member->log == NULL ||
-        member->now_ms - led_ms >= REELECTION_TIMEOUTS * member->timing.failed_ms) {
+/* Whether this node reaches enough voters of its group to elect a leader. */
+static bool can_elect(const struct member *member) {
+    if (member->log == NULL) {
         return false;
     }
     size_t voters = member_is_voter(member, &member->file.id);
@@ -99,6 +97,14 @@ static bool expects_leader(const struct member *member) {
                   member_is_voter(member, &node->id);
     }
     return 2 * voters > raft_config_voters(member_config(member));
+}
+
+/* Whether this node's group has recently had a leader, and has enough voters to elect another. */
+static bool expects_leader(const struct member *member) {
+    const uint64_t led_ms = member->joining->led_ms;
+    return led_ms != 0 &&
+           member->now_ms - led_ms < REELECTION_TIMEOUTS * member->timing.failed_ms &&
+           can_elect(member);
 }
 
 /* Its group stands still for this merge, as far as it knows, or it is behind and will never know:
@@ -121,13 +127,28 @@ static const char *address_of(const struct member_node *node) {
     return node->facts.ip[0] != '\0' ? node->facts.ip : node->ip;
 }
 
-/* Joins the group that has absorbed this node's group, or repeats a merge that was given up. */
+/* Whether a CLUSTER MEET between this node and the other one is in progress. */
+static bool is_meeting(const struct member *member, const struct member_node *node) {
+    for (const struct member_meet *meet = member->joining->meets; meet != NULL; meet = meet->next) {
+        if (raft_id_equal(&meet->contact.id, &node->id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Joins the group that has absorbed this node's group, or repeats a merge that was given up. A
+ * recovered group that may be a drill is joined only on request. */
 static void welcomed(struct member *member, struct member_node *node, const struct raft_id *group,
                      const struct member_absorbed *absorbed) {
     if (!raft_id_equal(&absorbed->group, &member->file.group) || member->next.phase != 0) {
         return;
     }
     node->joining->is_anew = absorbed->number == 0;
+    if (absorbed->number == 0 && !member_recovery_may_follow(member, node, can_elect(member)) &&
+        !is_meeting(member, node)) {
+        return;
+    }
     if (is_called(member, absorbed)) {
         if (absorbed->number == 0) {
             member_recovery_follow(member);
@@ -139,6 +160,12 @@ static void welcomed(struct member *member, struct member_node *node, const stru
         memcpy(contact.ip, address_of(node), sizeof(contact.ip));
         begin_propose(member, group, &contact);
     }
+}
+
+bool member_link_yields(const struct member *member, const struct raft_id *id) {
+    const struct member_node *node = member_node_find(member, id);
+    return node != NULL && node->is_linked && node->joining->is_anew &&
+           !raft_id_equal(&node->group, &member->file.group);
 }
 
 bool member_is_overridden(const struct member *member) {
@@ -657,11 +684,10 @@ void member_meets_link_up(struct member *member, const struct raft_id *id, const
     }
 }
 
+/* Begins the MEET that the other node has asked for, unless one is in progress. */
 static void meet_back_received(struct member *member, const struct member_node *node) {
-    for (const struct member_meet *meet = member->joining->meets; meet != NULL; meet = meet->next) {
-        if (raft_id_equal(&meet->contact.id, &node->id)) {
-            return;
-        }
+    if (is_meeting(member, node)) {
+        return;
     }
     struct member_meet meet = {.is_back = true,
                                .deadline_ms = member->now_ms + MEET_BACK_WISH_MS,
@@ -731,7 +757,7 @@ bool member_reset_begin(struct member *member, uint64_t ticket, bool is_hard) {
     return true;
 }
 
-/* The map of the old group, in a new one that all of its nodes are welcome to. */
+/* Creates the recovered group from the old group's state. All old nodes may join it. */
 static void found_survivors(struct member *member) {
     struct member_state state = MEMBER_STATE_EMPTY;
     struct buffer bytes = BUFFER_EMPTY;
@@ -743,6 +769,9 @@ static void found_survivors(struct member *member) {
     unsigned char group[MAP_ID_BYTES];
     member->plan.outlet.draw(member->plan.outlet.context, group, MAP_ID_BYTES);
     map_override(state.map, group);
+    if (member->joining->led_ms != 0) {
+        member_recovery_note_witness(member, &state);
+    }
     buffer_clear(&bytes);
     member_state_write(&state, &bytes);
     member_state_free(&state);
