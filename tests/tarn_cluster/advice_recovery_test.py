@@ -1,8 +1,11 @@
 """Old nodes that return after `recover`, and drills with cloned disks, with real servers."""
 
+import errno
 import shutil
+import socket
 from contextlib import closing
 from typing import Dict, List, Sequence, Tuple
+from unittest import mock
 from urllib.error import HTTPError
 from urllib.request import ProxyHandler, build_opener
 
@@ -146,3 +149,63 @@ class OldNodes(advice.Scenarios):
         eventually(lambda: "was recovered from a copy" in primary.log() + replica.log())
         eventually(lambda: primary.ask("SET", "key:0", "production"))
         self.assertNotIn("serves no keys", primary.log() + replica.log())
+
+    def drill_with_a_stopped_node(self) -> Tuple[List[Machine], Machine, Machine]:
+        """Runs `recover` on the clone of a stopped peer behind a partition, and ends that. Returns the running production
+        nodes, the original and the clone."""
+        listed = [port_pick() for _ in range(3)]
+        self.config = ("cluster-peers " + " ".join(f"127.0.0.1:{port}" for port in listed), TIMEOUT)
+        for port in listed:
+            self.start(port=port)
+        self.verify()
+        eventually(lambda: all(node.info("tarn_cluster_voters") == "3" for node in self.running))
+        *production, original = self.fill()
+        self.drop_from_sync(original, production[0])
+        # The clone cannot reach production, and neither can the tool.
+        clone = self.start("cluster-secret partitioned")
+        clone.kill()
+        shutil.rmtree(clone.directory)
+        shutil.copytree(original.directory, clone.directory)
+        clone.start()
+        connect = socket.socket.connect
+
+        def connect_to_clone(connection: socket.socket, address: Tuple[str, int]) -> None:
+            if address[1] in listed:
+                raise ConnectionRefusedError(errno.ECONNREFUSED, "partitioned")
+            connect(connection, address)
+        with mock.patch.object(socket.socket, "connect", connect_to_clone):
+            eventually(lambda: self.tool("recover", clone, "--node", clone, "--yes"))
+        clone.ask("SET", "key:0", "drill")
+        clone.ask("CONFIG", "SET", "cluster-secret", "right")
+        eventually(lambda: all(node.info("tarn_cluster_weaknesses").count("two_clusters=1") for node in production))
+        return production, original, clone
+
+    def expect_service(self, production: Sequence[Machine]) -> None:
+        """Checks that production accepts writes, and was never fenced."""
+        for node in production:
+            self.assertNotIn("serves no keys", node.log())
+        eventually(lambda: sum(node.info("role") == "master" for node in production) == 1)
+        primary = next(node for node in production if node.info("role") == "master")
+        eventually(lambda: primary.ask("SET", "key:1", self.data[b"key:1"]))
+
+    def test_the_clone_of_a_stopped_node_disturbs_no_production_node(self) -> None:
+        production, original, clone = self.drill_with_a_stopped_node()
+        self.expect_service(production)
+        for node in (*production, clone):
+            self.assertRegex(self.check(node)[0], "(?s)both may accept writes.*Do not merge a drill.*after a real recovery")
+            self.assertIn("Do not merge a drill", self.tool("recover", "--node", node, "--yes", status=69))
+        for node in production:
+            node.start()
+            self.expect_service(production)
+        original.start()
+        eventually(lambda: original.info("master_link_status") == "up")
+        self.expect_service([*production, original])
+        clone.kill()
+        self.verify()
+
+    def test_a_recovery_that_looks_like_a_drill_is_merged_on_request(self) -> None:
+        production, _, clone = self.drill_with_a_stopped_node()
+        self.follow("then run", kind=Trouble.TWO_CLUSTERS, at=production[0], values={"RECOVERED-NODE": clone})
+        self.assertEqual(clone.ask("GET", "key:0"), b"drill")
+        for node in production:
+            eventually(lambda node=node: node.row().primary_id == clone.row().id)

@@ -18,13 +18,21 @@ LONE_NODE_WARNING = ("Warning: this node knows no other nodes. If it replaces a 
 EMPTY_OLD_NODES = "restart the old nodes with empty data directories, and keep the old directories as a backup"
 CREATE_AGAIN = ("set `cluster-bootstrap yes` in the config file of every node in cluster-peers, and restart them. Once they have "
                 "formed an empty cluster, restore a backup, and set the option back to `no`")
-# The beginning of the server's text: see member_recovery_fence().
+STOP_DRILL = ("if the recovered cluster is a drill with cloned disks, stop it or block its cluster bus. Do not merge a drill, "
+              "because its data would replace the original cluster's data")
+# The beginnings of the server's texts: see member_recovery_problem().
 SUPERSEDED = "A recovered cluster has replaced"
+DOUBTED = "A recovered cluster may have started from a copy"
 
 
 def is_superseded(node: Node) -> bool:
     """Whether a recovered cluster has fenced this old node. The node reports that before the `two_clusters` warning."""
     return node.info.get("tarn_cluster_weakness", "").startswith(SUPERSEDED)
+
+
+def suspects_drill(node: Node) -> bool:
+    """Whether this old node reaches a recovered cluster that may have started from a cloned disk."""
+    return node.info.get("tarn_cluster_weakness", "").startswith(DOUBTED)
 
 
 def restart_empty(node: Node) -> str:
@@ -61,19 +69,8 @@ def _find(cluster: Cluster) -> Iterator[Finding]:
                       + suggest(cluster.moved_to, cluster.access, "redis-cli", "CLUSTER", "MEET", "NEW-IP", "PORT"))
     if cluster.outsider:
         yield outsider_finding(cluster, cluster.outsider)
-    is_fenced = any(map(is_superseded, nodes))
-    if is_fenced or any(node.warns("two_clusters") for node in nodes):
-        # `recover` finds the recovered cluster from an old node, but not the other way round.
-        sees_both = is_fenced or sum(node.number("tarn_cluster_is_leader") for node in nodes) > 1
-        down = named(sorted(node.address for node in nodes if node.problem and not node.is_loading))
-        yield Finding(Trouble.TWO_CLUSTERS,
-                      "the old cluster is still running beside the recovered one"
-                      + (". It is fenced, and serves no keys while it reaches the recovered cluster" if is_fenced else
-                         ", and both may accept writes unless the old nodes report a fence"),
-                      either(*([f"first restart the missing nodes with their data, if possible: {down}"] if down else []),
-                             "stop the old cluster's clients, then run: "
-                             + (recover if sees_both else cluster.suggest("recover", "OLD-NODE")),
-                             f"if the merge fails although all recovered nodes are running, {EMPTY_OLD_NODES}"))
+    if any(is_superseded(node) or suspects_drill(node) or node.warns("two_clusters") for node in nodes):
+        yield _two_clusters_finding(cluster)
     for node in nodes:
         if node.warns("no_map") and "myself" in node.flags:
             yield Finding(Trouble.NO_TOPOLOGY, f"{node.address} has not received the cluster topology",
@@ -88,6 +85,31 @@ def _find(cluster: Cluster) -> Iterator[Finding]:
         yield Finding(Trouble.NO_MAJORITY, "No majority of the voters is reachable, so failover is not possible"
                       + (f". Missing nodes: {missing}" if missing else ""),
                       either(*remedies) or "check the server logs, and that each cluster bus port is reachable")
+
+
+def _two_clusters_finding(cluster: Cluster) -> Finding:
+    """Describes a recovered cluster beside its old one. A merge keeps the recovered data, and only the operator knows whether
+    the recovery was a drill, so that case comes first."""
+    nodes = list(cluster.nodes.values())
+    is_fenced = any(map(is_superseded, nodes))
+    doubter = None if is_fenced else next(filter(suspects_drill, nodes), None)
+    # `recover` finds the recovered cluster from an old node, but not the other way round.
+    sees_both = is_fenced or sum(node.number("tarn_cluster_is_leader") for node in nodes) > 1
+    if doubter:
+        text = ("a recovered cluster is running beside this one. It may have started from a cloned disk, so this cluster is "
+                "not fenced, and both may accept writes")
+        merge = suggest(doubter.address, cluster.access, "tarn-cluster", "recover", doubter.address, "RECOVERED-NODE")
+    else:
+        text = ("the old cluster is still running beside the recovered one"
+                + (". It is fenced, and serves no keys while it reaches the recovered cluster" if is_fenced else
+                   ", and both may accept writes unless the old nodes report a fence") + f". However, {STOP_DRILL}")
+        merge = cluster.suggest("recover") if sees_both else cluster.suggest("recover", "OLD-NODE")
+    down = named(sorted(node.address for node in nodes if node.problem and not node.is_loading))
+    return Finding(Trouble.TWO_CLUSTERS, text, either(
+        *([STOP_DRILL] if doubter else []),
+        *([f"after a real recovery, first restart the missing nodes with their data, if possible: {down}"] if down else []),
+        f"after a real recovery, stop the old cluster's clients, then run: {merge}",
+        f"if that merge fails although all recovered nodes are running, {EMPTY_OLD_NODES}"))
 
 
 def _recover_elsewhere(cluster: Cluster) -> str:

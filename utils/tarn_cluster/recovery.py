@@ -16,7 +16,7 @@ from . import heal
 from .cluster import Cluster, find_foreign_peer, read_cluster
 from .command_line import agreed
 from .findings import remedy_of
-from .findings_membership import EMPTY_OLD_NODES, discard_stray, is_superseded
+from .findings_membership import EMPTY_OLD_NODES, STOP_DRILL, discard_stray, is_superseded, suspects_drill
 from .findings_users import of_users
 from .link import Access, Link, LoadingError, NodeError, PasswordError, RefusedError, Word, ip_address
 from .members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
@@ -29,7 +29,9 @@ from .settings import OPTION, USER, Setting, differences, read_settings
 from .settings_change import Alignment
 from .settings_overrides import Overrides
 from .settings_verbs import SettingsRun
+from .suggestion import suggest
 from .survivors import Survivors, View, is_serving, survey
+from .trouble import either
 from .verbs import Run
 from .writability import check_disks, disk_problem, memory_shortage, write_problem
 
@@ -57,6 +59,7 @@ class RecoveryRun(Run):
         if len(found.newest.rows) == 1 and (peer := find_foreign_peer(node, self.access)):
             raise NodeError(f"{node.address} has claimed slots outside the cluster of its peer {peer}. Recovering it would "
                             f"create a second cluster.\n    {discard_stray(found.cluster, node)}")
+        self._refuse_drill(found)
         try:
             if _separated(found):
                 if not self._reconnect(found):
@@ -67,6 +70,18 @@ class RecoveryRun(Run):
             if self._merged:
                 with suppress(NodeError):
                     self._report_users(read_cluster(node.address, self.access, counts_slots=False))
+
+    def _refuse_drill(self, found: Survivors) -> None:
+        """Raises NodeError if the survey has found a cluster that suspects a drill, unless the user has named one of its nodes.
+        Repeating the command of a drill must not merge it into production."""
+        doubters = [view for view in found.views if suspects_drill(view.node) and not is_superseded(view.node)]
+        leaders = {view.node.info.get("tarn_cluster_leader") for view in doubters} - {None, ""}
+        old = [view.node for view in found.views if view.node.info.get("tarn_cluster_leader") in leaders]
+        if old and not any(node.id in found.listed for node in old):
+            merge = suggest(old[0].address, self.access, "tarn-cluster", "recover", old[0].address, "RECOVERED-NODE")
+            raise NodeError(either(f"the cluster of {old[0].address} is running beside a recovered cluster that may have started "
+                                   "from a cloned disk, so nothing was changed", STOP_DRILL,
+                                   f"after a real recovery, stop the old cluster's clients, then run: {merge}"))
 
     def _restore_service(self, found: Survivors) -> int:
         """Plans the recovery of connected survivors, asks, and carries it out."""
