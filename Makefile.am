@@ -181,7 +181,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/settings.py utils/tarn_cluster/settings_change.py utils/tarn_cluster/settings_options.py \
 	utils/tarn_cluster/settings_overrides.py utils/tarn_cluster/option_risks.py \
 	utils/tarn_cluster/user_risks.py utils/tarn_cluster/output_limit.py \
-	utils/tarn_cluster/capacity.py utils/tarn_cluster/capacity_plans.py \
+	utils/tarn_cluster/capacity.py utils/tarn_cluster/capacity_plans.py utils/tarn_cluster/reassignment.py \
 	utils/tarn_cluster/writability.py utils/tarn_cluster/site_notes.py \
 	utils/tarn_cluster/sites.py utils/tarn_cluster/site_layout.py utils/tarn_cluster/site_plans.py \
 	utils/tarn_cluster/site_promotion.py utils/tarn_cluster/site_verbs.py \

@@ -13,7 +13,7 @@ from unittest import mock
 import sizing_test
 import undo_test
 from compat.cluster import wait_until
-from tarn_cluster import capacity_plans
+from tarn_cluster import capacity_plans, reassignment
 from tarn_cluster.atomic_move import AtomicMover
 from tarn_cluster.capacity import Capacity, Fit, Policy, Verdict, capacity_judge, info_with
 from tarn_cluster.capacity_plans import Shortage
@@ -135,6 +135,22 @@ class Plans(unittest.TestCase):
         self.assertEqual([outcome(capacity_plans.copy_shortages(cluster.nodes["a"], node)) for node in (small, large)],
                          ["warns", "passes"])
 
+    def test_the_nodes_of_an_emptied_shard_are_judged_by_the_data_after_the_migration(self) -> None:
+        def lines(*moves: Move, places: Sequence[Tuple[str, str]] = ()) -> str:
+            sizes = [cluster.bytes.get(slot, 0) for slot in range(ANCHOR + 1)]
+            return "\n".join(reassignment.plan_lines(cluster, moves, capacity_plans.arrivals_of(cluster, moves, sizes), dict(places)))
+        small = {"maxmemory": 50 * MIB}
+        cluster = cluster_of(described("a", 30, (0, 1), **small), described("r", 30, primary="a", **small),
+                             described("b", 30, (2,)), described("c", 10, (3,)))
+        self.assertEqual(lines(Move("a", "b", (0,))), "")
+        self.assertNotIn("Warning", lines(Move("a", "b", (0,)), Move("a", "c", (1,))))
+        self.assertRegex(lines(self.MERGE), "a:1 gives up its last slot.*follow: r:1.\n"
+                                            "Warning: if a:1 joins the shard of b:1: .* about 60.0 MiB.*\nWarning: if r:1 joins")
+        self.assertRegex(lines(self.MERGE, places=[("r", "c")]), r"chooses\.\nWarning: if a:1 .*\nr:1 becomes a replica of c:1.$")
+        for options in ({"cluster-allow-replica-migration": "no"}, {"cluster-rebalance-weight": "0"}):
+            cluster.nodes["a"].options = options
+            self.assertEqual(lines(self.MERGE), "")
+
     def test_check_notes_only_a_replica_that_is_weaker_than_its_primary(self) -> None:
         for used_mib, limit_mib, count in ((103, 100, 0), (100, 50, 1), (5, 50, 1), (100, 0, 0)):
             cluster = cluster_of(described("a", 103, (0,)), described("r", used_mib, primary="a", maxmemory=limit_mib * MIB))
@@ -234,6 +250,27 @@ class Verbs(Servers):
         self.assertIn("would evict keys", self.tool("remove", source, "--yes", "--force"))
         self.assertNotEqual(target.info("evicted_keys"), "0")
         self.assertIn("would evict keys", self.tool("config", "set", "maxmemory", "11mb", "--node", target, "--yes", "--force"))
+
+    def test_a_plan_names_the_small_nodes_that_become_replicas_of_another_shard(self) -> None:
+        nodes = self.form(4, replicas=1)
+        source, target = self.primaries()
+        replica = next(node for node in nodes if own_row(node).primary_id == own_row(source).id)
+        self.fill(source)
+        self.fill(target)
+        wait_until("the replica has all keys", lambda: replica.ask("DBSIZE") == self.KEYS)
+        self.assertNotIn("evict keys", self.tool("drain", source, "--dry-run"))
+        self.limit(source, 4)
+        self.limit(replica, 4)
+        for words in (("drain", source), ("remove", source), ("rebalance", f"--weight={source}=0"),
+                      ("reshard", "--from", source, "--to", target, "--slots", len(own_row(source).slots))):
+            said = self.tool(*words, "--dry-run")
+            self.assertIn(f"the replica {replica} would evict keys", said)
+            for text in (f"{source} gives up its last slot, and becomes a replica of {target}", f"the replica {source} would evict keys"):
+                self.assertEqual(text in said, words[0] != "remove", said)
+        self.assertNotIn("evict keys", self.tool("reshard", "--from", source, "--to", target, "--slots", 1, "--dry-run"))
+        plan, _, outcome_text = self.tool("drain", source, "--yes").partition(" moved in ")
+        self.assertEqual((plan.count("would evict keys"), outcome_text.count("would evict keys")), (2, 0))
+        wait_until("both have joined the target", lambda: {own_row(node).primary_id for node in (source, replica)} == {own_row(target).id})
 
     def test_a_user_who_gets_no_estimate_of_compression_is_only_warned(self) -> None:
         target, source = self.form(2, "--value-compression", "yes")

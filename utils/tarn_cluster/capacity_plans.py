@@ -237,12 +237,20 @@ def merge_steps(cluster: Cluster, target: Node) -> List[str]:
 
 # ---- replicas and failovers ----
 
-def copy_shortages(primary: Node, node: Node) -> List[Shortage]:
-    """Returns what a node lacks to become a replica of the primary. The full sync replaces its own data."""
-    capacity, model = without_data(capacity_of(node), _data_bytes(node)), capacity_of(primary)
-    verdict = capacity_judge_copy(capacity, model) if _is_weaker(capacity, model) else Verdict(Fit.FITS)
-    return [*_of_memory(node, capacity, verdict, primary.is_tarn, as_replica=True),
-            *_of_machine(node, capacity, missing_bytes(capacity, model), _data_bytes(primary) + primary.saved_bytes)]
+def copy_shortages(primary: Node, node: Node, arrivals: Sequence[Arrival] = (), transient_bytes: int = 0) -> List[Shortage]:
+    """Returns what a node lacks to become a replica of the primary after these arrivals, of which the primary already has
+    `transient_bytes`. The full sync replaces the node's own data."""
+    capacity, model = without_data(capacity_of(node), _data_bytes(node)), without_data(capacity_of(primary), transient_bytes)
+    added = missing_bytes(capacity, model) + _arriving_bytes(arrivals, capacity)
+    written = excess_over(_data_bytes(primary), transient_bytes) + model.saved_bytes + _arriving_bytes(arrivals, Capacity())
+    verdict = capacity_judge(capacity, added) if _is_weaker(capacity, model) else Verdict(Fit.FITS)
+    return [*_of_memory(node, capacity, verdict, primary.is_tarn and all(part.is_exact for part in arrivals), as_replica=True),
+            *_of_machine(node, capacity, added, written)]
+
+
+def joining_shortages(cluster: Cluster, primary: Node, node: Node, arrivals: Sequence[Arrival]) -> List[Shortage]:
+    """Like copy_shortages(), for a primary whose migrations may be running already."""
+    return copy_shortages(primary, node, arrivals, _transient_bytes(cluster, primary))
 
 
 def best_successor(primary: Node, replicas: Iterable[Node], arrivals: Sequence[Arrival] = ()) -> Node:

@@ -6,11 +6,11 @@ import argparse
 import json
 import sys
 import time
-from typing import List, Optional, Sequence, Tuple, Union
+from typing import Dict, List, Optional, Sequence, Tuple, Union
 
 from rich.console import Console
 
-from . import capacity_plans, compression, heal, plan, quorums, site_layout, unsafe_scripts
+from . import capacity_plans, compression, heal, plan, quorums, reassignment, site_layout, unsafe_scripts
 from .atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, agreed
@@ -65,6 +65,7 @@ class Run:
         self._stale: heal.Slots = {}
         self._sizes: List[float] = []   # the bytes of slots that are to move
         self._lacks_space = False       # the plan has warned of a lack of memory or disk space
+        self._places: Dict[str, str] = {}   # the new primaries of the replicas of a node that is drained or removed
 
     @property
     def _begun(self) -> List[plan.Move]:
@@ -385,8 +386,11 @@ class Run:
             code = self._drain(cluster, node)
             if code is None or self.read_nodes().nodes[node.id].slots:
                 return code or 0
-        elif not agreed(self.args):
-            return 0
+        else:
+            self._places = reassignment.place_replicas(cluster, [], node)
+            self._announce_roles(cluster, [])
+            if not agreed(self.args):
+                return 0
         cluster = self.read_nodes()
         refuse_stray_keys(cluster, cluster.nodes[node.id])
         self._place_anew([copy.id for copy in cluster.nodes.values() if copy.primary_id == node.id], node)
@@ -531,7 +535,8 @@ class Run:
         if not moves and not self._begun and not copies:
             self.say("No slots need to be migrated.")
             return 0
-        if not self._agreed_on(cluster, moves):
+        self._places = reassignment.place_replicas(cluster, moves, node)
+        if not self._agreed_on(cluster, moves, node if self.args.verb == "remove" else None):
             return None
         code = self._carry_out(cluster, moves)
         if not self.read_nodes().nodes[node.id].slots:
@@ -540,14 +545,24 @@ class Run:
         return code
 
     def _place_anew(self, copies: Sequence[str], leaving: Node) -> None:
-        """Gives replicas, by their IDs, the primaries that need them most."""
+        """Gives replicas, by their IDs, their planned primaries. If the cluster has changed, chooses and warns again."""
         for copy_id in copies:
             cluster = self.read_nodes()
             copy = cluster.nodes[copy_id]
-            if not copy.failed:
-                primary_id = shard_for(cluster, copy.place, [leaving.id])
-                self._warn_of_copy(cluster.nodes[primary_id], copy)
-                replicate(cluster, copy, primary_id)
+            if copy.failed:
+                continue
+            primary = cluster.nodes.get(self._places.get(copy_id, ""))
+            if not primary or not primary.slots or primary.failed:
+                primary = cluster.nodes[shard_for(cluster, copy.place, [leaving.id])]
+                self._warn_of_copy(primary, copy)
+            replicate(cluster, copy, primary.id)
+
+    def _announce_roles(self, cluster: Cluster, moves: Sequence[plan.Move], removed: Optional[Node] = None) -> None:
+        """Shows the nodes that change their shard after the migrations, and warns of those that are too small."""
+        every = [*self._begun, *moves] if self._sizes else []
+        arrivals = capacity_plans.arrivals_of(cluster, every, self._sizes)
+        for line in reassignment.plan_lines(cluster, every, arrivals, self._places, removed):
+            self.say(line)
 
     def _move(self, cluster: Cluster, moves: Sequence[plan.Move]) -> int:
         if not moves and not self._begun:
@@ -555,8 +570,9 @@ class Run:
             return 0
         return self._carry_out(cluster, moves) if self._agreed_on(cluster, moves) else 0
 
-    def _agreed_on(self, cluster: Cluster, moves: Sequence[plan.Move]) -> bool:
-        """Shows which slots move and how, and asks. Raises NodeError if their data clearly does not fit."""
+    def _agreed_on(self, cluster: Cluster, moves: Sequence[plan.Move], removed: Optional[Node] = None) -> bool:
+        """Shows which slots move and how, and asks. Raises NodeError if their data clearly does not fit. The `removed` node
+        leaves the cluster afterwards."""
         if self._running:
             self.say("Some of these slots are already being migrated; those migrations will finish first.")
         if self._half_moved:
@@ -590,6 +606,7 @@ class Run:
         # A joining node is already part of `cluster`, but the remedy must name only current members.
         for line in unsafe_scripts.growth_warnings(self.read_nodes()) if unsafe_scripts.may_break(cluster, moves) else ():
             self.say(line)
+        self._announce_roles(cluster, moves, removed)
         self._check_capacity(cluster, moves)
         return agreed(self.args)
 
