@@ -869,7 +869,7 @@ static void replica_compare(struct replica *replica) {
     for (int i = 0; i < TAGS; i++) {
         uint16_t slot = world->slots[i];
         check(world,
-              replica->is_flipped[i] || replica->slots.images[slot].position > replica->log.end ||
+              replica->is_flipped[i] || replica->slots.positions[slot] > replica->log.end ||
                   digest_slot(replica->store, slot, DIGEST_SEED) == mark->digests[i],
               "a replica holds what the primary held at that position");
     }

@@ -97,7 +97,34 @@ static bool target_done(struct follower *follower, bool is_done, struct buffer *
 
 static void slots_reset(struct replica_slots *slots) {
     slot_set_fill(&slots->missing);
-    memset(slots->images, 0, sizeof(slots->images));
+    memset(slots->positions, 0, sizeof(slots->positions));
+}
+
+/* Records where a slot's snapshot was taken. A new history replaces the oldest one. */
+static void slots_note(struct replica_slots *slots, const struct message_slot *slot,
+                       const struct history *history) {
+    if (!history_equal(history, &slots->histories[slots->newest_history_index])) {
+        const uint8_t index =
+            (uint8_t)((slots->newest_history_index + 1) % REPLICA_SLOTS_HISTORIES);
+        for (uint32_t i = 0; i < SLOTS; i++) {
+            if (slots->history_indexes[i] == index) {
+                slots->history_indexes[i] = REPLICA_SLOTS_HISTORIES;
+            }
+        }
+        slots->histories[index] = *history;
+        slots->newest_history_index = index;
+    }
+    slots->positions[slot->slot] = slot->position;
+    slots->history_indexes[slot->slot] = slots->newest_history_index;
+}
+
+/* Whether the lineage is known to contain all changes that the slot's snapshot has. */
+static bool slots_match(const struct replica_slots *slots, uint32_t slot,
+                        const struct lineage *lineage) {
+    const uint8_t index = slots->history_indexes[slot];
+    return index < REPLICA_SLOTS_HISTORIES &&
+           lineage_holds(lineage, &(struct lineage_part){.history = slots->histories[index],
+                                                         .position = slots->positions[slot]});
 }
 
 /* Up to where the target's log and the primary's hold the same. */
@@ -118,10 +145,9 @@ static uint64_t common_end(const struct follower *follower, const struct message
 static void slots_check(struct replica_slots *slots, const struct message_plan *plan,
                         uint64_t common) {
     for (uint32_t slot = 0; slot < SLOTS; slot++) {
-        struct lineage_part *image = &slots->images[slot];
-        if (image->position > common && !lineage_holds(&plan->lineage, image)) {
+        if (slots->positions[slot] > common && !slots_match(slots, slot, &plan->lineage)) {
             slot_set_add(&slots->missing, (uint16_t)slot);
-            image->position = 0;
+            slots->positions[slot] = 0;
         }
     }
 }
@@ -245,6 +271,7 @@ static bool image_whole(struct follower *follower, struct span stored) {
     return target_done(follower, target->image(target->context, chunk, &report), &report);
 }
 
+/* Takes a list of slots whose snapshots are complete. */
 static bool slots_came(struct follower *follower, struct span body) {
     const struct follower_target *target = &follower->plan.target;
     struct replica_slots *slots = follower->plan.slots;
@@ -256,8 +283,7 @@ static bool slots_came(struct follower *follower, struct span body) {
             return fail(follower, "the primary sent slot %u, which was not requested", slot.slot);
         }
         if (is_missing) {
-            slots->images[slot.slot] =
-                (struct lineage_part){.history = follower->primary, .position = slot.position};
+            slots_note(slots, &slot, &follower->primary);
         }
         struct buffer report = BUFFER_EMPTY;
         if (!target_done(follower, target->slot(target->context, &slot, &report), &report)) {
@@ -527,7 +553,14 @@ bool follower_receive(struct follower *follower, struct span bytes, int64_t now_
     }
     follower->figures.heard_ms = now_ms;
     buffer_append_span(&follower->input, bytes);
-    return take_messages(follower, &follower->input, take_outer_message);
+    const bool had_completed = follower->has_completed;
+    const bool goes_on = take_messages(follower, &follower->input, take_outer_message);
+    if (follower->has_completed && !had_completed) {
+        /* The messages of a sync are much larger than most record batches. */
+        buffer_shrink(&follower->input);
+        buffer_shrink(&follower->decompressed);
+    }
+    return goes_on;
 }
 
 /* ---- what it sends ---- */

@@ -23,11 +23,19 @@
 /* A report is sent at least so often while the link is up. */
 #define FOLLOWER_REPORT_MS 100
 
-/* What a replica holds of each slot: its image, taken where this history had come to. It holds what
- * the log does before that position; 0: it is of no use to know. */
+/* The number of replication histories that a replica remembers for its slot snapshots. */
+#define REPLICA_SLOTS_HISTORIES 16
+
+/* The origin of each slot's snapshot on a replica. A snapshot contains the changes before its WAL
+ * offset, in the history in which it was taken. All zero is a valid initial state. */
 struct replica_slots {
-    struct slot_set missing; /* to be imaged before the log can go on */
-    struct lineage_part images[SLOTS];
+    struct slot_set missing;   /* to be imaged before the log can go on */
+    uint64_t positions[SLOTS]; /* 0: the offset no longer matters */
+    /* Indexes into `histories`. REPLICA_SLOTS_HISTORIES stands for a forgotten history: such a slot
+     * is synced again, unless its offset is in the part of the WAL that both nodes share. */
+    uint8_t history_indexes[SLOTS];
+    struct history histories[REPLICA_SLOTS_HISTORIES]; /* a ring */
+    uint8_t newest_history_index;
 };
 
 struct follower_log {

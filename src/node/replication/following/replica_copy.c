@@ -33,7 +33,7 @@ void replica_copy_complete(struct replica_copy *copy, uint64_t mark,
     copy->complete = mark;
     copy->images_end = 0;
     for (uint32_t slot = 0; slot < SLOTS; slot++) {
-        uint64_t position = slots->images[slot].position;
+        uint64_t position = slots->positions[slot];
         copy->images_end = position > copy->images_end ? position : copy->images_end;
     }
 }

@@ -77,9 +77,9 @@ static bool target_frame(void *context, const struct message_frame *frame, struc
     return true;
 }
 
-static void fixture_open(struct fixture *fixture) {
-    *fixture = (struct fixture){.slots = memory_alloc_zeroed(sizeof(*fixture->slots))};
-    slot_set_add(&fixture->slots->missing, SLOT);
+/* Replaces the link. The state of the slots stays. */
+static void fixture_connect(struct fixture *fixture) {
+    follower_free(fixture->follower);
     fixture->follower = follower_new(&(struct follower_plan){
         .target = {.context = fixture,
                    .log = target_log,
@@ -94,6 +94,12 @@ static void fixture_open(struct fixture *fixture) {
         .version = MESSAGE_VERSION,
         .seed = SEED,
     });
+}
+
+static void fixture_open(struct fixture *fixture) {
+    *fixture = (struct fixture){.slots = memory_alloc_zeroed(sizeof(*fixture->slots))};
+    slot_set_add(&fixture->slots->missing, SLOT);
+    fixture_connect(fixture);
 }
 
 static void fixture_close(struct fixture *fixture) {
@@ -186,6 +192,47 @@ START_TEST(slots_that_a_cut_touched_are_missing_however_late_it_ends) {
     ck_assert_uint_eq(slot_set_count(&fixture.slots->missing), 3);
     ck_assert(slot_set_has(&fixture.slots->missing, SLOT + 1));
     ck_assert(slot_set_has(&fixture.slots->missing, SLOT + 2));
+    fixture_close(&fixture);
+}
+END_TEST
+
+/* Connects to a primary whose WAL has `count` histories after the replica's. The one with number n
+ * begins at END + 10 * n. The last `foreign_count` of them are from another line of primaries. */
+static void connect_after(struct fixture *fixture, uint16_t count, uint16_t foreign_count) {
+    struct message_plan *plan = memory_alloc_zeroed(sizeof(*plan));
+    *plan = (struct message_plan){
+        .version = MESSAGE_VERSION, .mode = PLAN_GO_ON, .history = history, .position = END};
+    lineage_add(&plan->lineage, &history, 0);
+    for (uint16_t n = 1; n <= count; n++) {
+        const struct history next = {.epoch = history.epoch + n,
+                                     .id = {n + foreign_count > count ? 'f' : 'h'}};
+        lineage_add(&plan->lineage, &next, END + 10U * n);
+    }
+    struct buffer messages = BUFFER_EMPTY;
+    message_write_plan(&messages, SEED, plan);
+    memory_free(plan);
+    fixture_connect(fixture);
+    ck_assert(takes(fixture, &messages));
+}
+
+START_TEST(a_slot_is_synced_again_if_its_history_is_lost_or_forgotten) {
+    struct fixture fixture;
+    fixture_open(&fixture);
+    struct slot_set *missing = &fixture.slots->missing;
+    slot_set_clear(missing);
+    const uint16_t last = REPLICA_SLOTS_HISTORIES + 1;
+    for (uint16_t n = 1; n <= last; n++) {
+        connect_after(&fixture, n, 0);
+        ck_assert(slot_set_is_empty(missing));
+        slot_set_add(missing, n);
+        ck_assert(takes_slots(&fixture, n, END + 10U * n + 5, 0));
+    }
+    connect_after(&fixture, last, 0);
+    ck_assert_uint_eq(slot_set_count(missing), 1);
+    ck_assert(slot_set_has(missing, 1));
+    connect_after(&fixture, last, 2);
+    ck_assert_uint_eq(slot_set_count(missing), 3);
+    ck_assert(slot_set_has(missing, last - 1) && slot_set_has(missing, last));
     fixture_close(&fixture);
 }
 END_TEST
@@ -303,6 +350,7 @@ int main(void) {
         a_plan_goes_on_where_the_log_ends,
         an_image_is_of_a_slot_that_is_missing_and_not_before_the_log,
         slots_that_a_cut_touched_are_missing_however_late_it_ends,
+        a_slot_is_synced_again_if_its_history_is_lost_or_forgotten,
         images_are_complete_once_none_is_missing,
         what_comes_in_parts_is_no_longer_than_said,
         a_compressed_image_has_the_length_that_was_said,

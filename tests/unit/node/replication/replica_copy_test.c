@@ -13,8 +13,8 @@ static bool is_whole_at(const struct replica_copy *copy, uint64_t applied) {
 /* The last image was taken at 100. */
 static void complete(struct replica_copy *copy) {
     static struct replica_slots slots;
-    slots.images[5].position = 100;
-    slots.images[SLOTS - 1].position = 90;
+    slots.positions[5] = 100;
+    slots.positions[SLOTS - 1] = 90;
     replica_copy_complete(copy, 1, &slots);
 }
 

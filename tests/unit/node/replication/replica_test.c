@@ -176,10 +176,10 @@ START_TEST(a_replica_waits_only_for_images_that_it_still_has) {
     struct bench *bench = bench_new();
     struct replica *replica = &bench->replica;
     struct buffer report = BUFFER_EMPTY;
-    replica->slots->images[5].position = 1000;
+    replica->slots->positions[5] = 1000;
     ck_assert(replica_target.complete(replica, &report));
     ck_assert(!replica_is_whole(replica));
-    replica->slots->images[5].position = 0;
+    replica->slots->positions[5] = 0;
     ck_assert(replica_target.complete(replica, &report));
     ck_assert(replica_is_whole(replica));
     bench_free(bench);
