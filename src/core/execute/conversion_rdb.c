@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 struct conversion {
-    const struct snapshot_reader *reader;
+    struct snapshot_reader *reader;
     struct buffer *report;
     struct rdb_output output;
     struct rdb_records records;
@@ -122,6 +122,7 @@ static bool write_all_images(struct conversion *conversion) {
 
 /* ---- all of it ---- */
 
+/* Writes the keys of all slot snapshots, with the changes of the embedded WAL. */
 static bool write_snapshot(struct conversion *conversion) {
     conversion->merge = merge_new(&(struct merge_plan){
         .reader = conversion->reader,
@@ -132,6 +133,7 @@ static bool write_snapshot(struct conversion *conversion) {
     if (conversion->merge == NULL) {
         return false;
     }
+    snapshot_reader_free_slots(conversion->reader); /* The merge has copied their offsets. */
     unsigned version = merge_rdb_version(conversion->merge);
     version = conversion->rdb_version > version ? conversion->rdb_version : version;
     if (version > RDB_VERSION_7_0) {
@@ -159,7 +161,7 @@ static void write_libraries(struct conversion *conversion) {
 }
 
 /* *error: it is a disk's that the keys are not all written. */
-static bool write_keys(const struct conversion_plan *plan, const struct snapshot_reader *reader,
+static bool write_keys(const struct conversion_plan *plan, struct snapshot_reader *reader,
                        struct rdb_writer *writer, int *error, uint64_t *keys,
                        struct buffer *report) {
     struct conversion conversion = {
@@ -180,7 +182,7 @@ static bool write_keys(const struct conversion_plan *plan, const struct snapshot
 
 /* Of no snapshot: a file without keys. */
 static enum import_status write_rdb(const struct conversion_plan *plan,
-                                    const struct snapshot_reader *reader, uint64_t *keys,
+                                    struct snapshot_reader *reader, uint64_t *keys,
                                     struct buffer *report) {
     char temporary[DISK_NAME_BYTES_MAX];
     struct rdb_file file;

@@ -11,6 +11,8 @@
 #define HASH_BITS 60
 /* Loading checks for cancellation and for a full disk after this many bytes of items. */
 #define CHECK_BYTES ((uint64_t)1024 * 1024)
+/* The initial capacity for one element. Most snapshots need none, and the buffer can grow. */
+#define ELEMENT_ROOM_BYTES ((size_t)4096)
 
 /* The splits that a part comes from. */
 struct splits {
@@ -544,7 +546,7 @@ void merge_parts_open(struct merge_parts *parts) {
     parts->store_bytes_max =
         plan->merge_bytes_max != 0 ? plan->merge_bytes_max : MERGE_STORE_BYTES_MAX;
     scratch_open(&parts->scratch, plan->target, name);
-    parts->element = image_chunk_new();
+    parts->element = image_chunk_new_sized(ELEMENT_ROOM_BYTES);
     random_seed_bytes(parts->seeds, sizeof(parts->seeds));
 }
 

@@ -227,7 +227,7 @@ static enum snapshot_read_status read_index(struct snapshot_reader *reader, stru
     return read_content(reader, &chunk, index, report);
 }
 
-/* Checks the counts of rows against the length of the index, and makes room for them. */
+/* Checks the counts of rows against the length of the index, and allocates the chunks. */
 static enum snapshot_read_status count_rows(struct snapshot_reader *reader, struct span index,
                                             struct buffer *report) {
     uint64_t left = index.length - SNAPSHOT_INDEX_HEAD_BYTES;
@@ -242,8 +242,7 @@ static enum snapshot_read_status count_rows(struct snapshot_reader *reader, stru
     reader->chunks_count = (uint32_t)chunks;
     reader->slots_count = (uint32_t)slots;
     reader->chunks = memory_try_alloc((chunks + 1) * sizeof(*reader->chunks));
-    reader->slots = memory_try_alloc((slots + 1) * sizeof(*reader->slots));
-    return reader->chunks == NULL || reader->slots == NULL
+    return reader->chunks == NULL
                ? failed(reader, "not enough memory for the index", -ENOMEM, report)
                : SNAPSHOT_READ_DONE;
 }
@@ -300,13 +299,18 @@ static bool slot_is_sound(const struct snapshot_reader *reader, const struct sna
     return true;
 }
 
+_Static_assert(sizeof(struct snapshot_slot) <= SNAPSHOT_SLOT_ROW_BYTES, "rows are parsed in place");
+
+/* Parses and checks the slot rows. reader->slots may begin in the same memory, before `place`. */
 static enum snapshot_read_status read_slot_rows(struct snapshot_reader *reader, const char *place,
                                                 struct buffer *report) {
     uint32_t least = 0;
     uint64_t keys = 0;
     for (uint32_t i = 0; i < reader->slots_count; i++, place += SNAPSHOT_SLOT_ROW_BYTES) {
+        char row[SNAPSHOT_SLOT_ROW_BYTES];
+        memcpy(row, place, sizeof(row));
         struct snapshot_slot *slot = &reader->slots[i];
-        if (!snapshot_slot_row_read(place, slot) || slot->slot < least ||
+        if (!snapshot_slot_row_read(row, slot) || slot->slot < least ||
             !slot_is_sound(reader, slot)) {
             struct damage damage = {reader->end.index_offset,
                                     "minimum number of the next valid slot", least, slot->slot};
@@ -348,6 +352,8 @@ static enum snapshot_read_status parse_index(struct snapshot_reader *reader, str
                           report);
 }
 
+/* Reads the chunks and slots of the index. The slots reuse the memory of the raw index, which is
+ * the largest allocation for a small snapshot. */
 static enum snapshot_read_status read_and_parse_index(struct snapshot_reader *reader,
                                                       uint64_t header_checksum,
                                                       struct buffer *report) {
@@ -355,13 +361,15 @@ static enum snapshot_read_status read_and_parse_index(struct snapshot_reader *re
     uint64_t checksum = 0;
     uint64_t sum = header_checksum;
     enum snapshot_read_status status = read_index(reader, &index, &checksum, report);
+    reader->slots = (void *)index.bytes;
     if (status == SNAPSHOT_READ_DONE) {
         status = parse_index(reader, buffer_span(&index), &sum, report);
     }
-    buffer_free(&index);
     if (status != SNAPSHOT_READ_DONE) {
         return status;
     }
+    void *trimmed = memory_try_realloc(reader->slots, reader->slots_count * sizeof(*reader->slots));
+    reader->slots = trimmed != NULL ? trimmed : reader->slots;
     sum = snapshot_sum(sum, checksum);
     if (sum != reader->end.sum) {
         struct damage damage = {reader->end.size_bytes - SNAPSHOT_END_BYTES, "sum of the checksums",
@@ -407,6 +415,12 @@ enum snapshot_read_status snapshot_reader_open(const struct disk *disk, const ch
     }
     *reader = opened;
     return SNAPSHOT_READ_DONE;
+}
+
+void snapshot_reader_free_slots(struct snapshot_reader *reader) {
+    memory_free(reader->slots);
+    reader->slots = NULL;
+    reader->slots_count = 0;
 }
 
 void snapshot_reader_close(struct snapshot_reader *reader) {

@@ -45,6 +45,10 @@ void snapshot_reader_close(struct snapshot_reader *reader);
 int snapshot_reader_peek(const struct disk *disk, const char *name, struct snapshot_header *header,
                          struct snapshot_end *end);
 
+/* Frees the slot rows, for an owner that only reads chunks from now on. No other thread may be
+ * using the reader. */
+void snapshot_reader_free_slots(struct snapshot_reader *reader);
+
 /* The slot's row, or NULL when the file does not have it. */
 const struct snapshot_slot *snapshot_reader_slot(const struct snapshot_reader *reader,
                                                  uint16_t slot);

@@ -7,6 +7,7 @@
 #include "base/io/own_file.h"
 #include "base/io/write_behind.h"
 #include "base/memory.h"
+#include "core/store/slot_set.h"
 
 #include <errno.h>
 #include <lz4.h>
@@ -19,14 +20,23 @@
 /* Of lz4: a twentieth larger than at 1, where values compress; three times as fast where they
  * hardly do. */
 #define ACCELERATION 4
+/* The index usually shrinks to less than one of this many parts. */
+#define INDEX_SHRINK_PARTS 3
+/* The chunks of this many slots are looked up in one pass over all chunks. */
+#define GROUP_SLOTS 1024
+
+_Static_assert(SLOTS % GROUP_SLOTS == 0, "all groups are complete");
 
 /* What is known of a slot. */
 struct slot_note {
     uint64_t position;
     uint64_t keys;
-    uint32_t chunk_first;
-    uint32_t chunk_end; /* 0: no chunk covers it yet */
-    bool is_noted;
+};
+
+/* The chunks that may have keys of a slot. */
+struct chunk_range {
+    uint32_t first;
+    uint32_t end; /* 0: no chunk covers the slot */
 };
 
 struct snapshot_writer {
@@ -52,7 +62,8 @@ struct snapshot_writer {
     struct snapshot_chunk *chunks;
     size_t chunks_count;
     size_t chunks_capacity;
-    struct slot_note *slots; /* [SLOTS] */
+    struct slot_note *slots; /* [SLOTS], from the first note until the index is built */
+    struct slot_set noted;
     char name[DISK_NAME_BYTES_MAX];
 };
 
@@ -143,7 +154,6 @@ struct snapshot_writer *snapshot_writer_new(const struct snapshot_writer_plan *p
         writer_free(writer);
         return NULL;
     }
-    writer->slots = memory_alloc_zeroed(SLOTS * sizeof(*writer->slots));
     char header[SNAPSHOT_HEADER_BYTES];
     writer->header_checksum = snapshot_header_write(header, &plan->header);
     writer->sum = writer->header_checksum;
@@ -166,8 +176,34 @@ uint64_t snapshot_writer_bytes(const struct snapshot_writer *writer) {
 
 /* ---- chunks ---- */
 
+/* Empties the buffer and gives it this capacity at least. Unlike buffer_reserve(), this leaves no
+ * room for growth. */
+static char *reserve_exactly(struct buffer *buffer, size_t size_bytes) {
+    if (buffer->capacity < size_bytes) {
+        buffer_free(buffer);
+        buffer->capacity = memory_class_bytes(size_bytes);
+        buffer->bytes = memory_alloc(buffer->capacity);
+    }
+    buffer_clear(buffer);
+    return buffer->bytes;
+}
+
+/* Compresses into scratch. Returns false if the result would exceed room_bytes. */
+static bool compress_within(struct snapshot_writer *writer, struct span raw, size_t room_bytes,
+                            struct span *stored) {
+    char *place = reserve_exactly(&writer->scratch, room_bytes);
+    const int length =
+        LZ4_compress_fast(raw.bytes, place, (int)raw.length, (int)room_bytes, ACCELERATION);
+    if (length > 0) {
+        *stored = span_of(place, (size_t)length);
+    }
+    return length > 0;
+}
+
 /* Compresses into scratch. False: that would not help. */
-static bool compress(struct snapshot_writer *writer, struct span raw, struct span *stored) {
+static bool compress(struct snapshot_writer *writer, const struct snapshot_content *content,
+                     struct span *stored) {
+    const struct span raw = content->raw;
     if (!writer->is_compressed || raw.length > SNAPSHOT_COMPRESSED_BYTES_MAX) {
         return false;
     }
@@ -175,11 +211,12 @@ static bool compress(struct snapshot_writer *writer, struct span raw, struct spa
         writer->untried--;
         return false;
     }
-    buffer_clear(&writer->scratch);
-    size_t room = raw.length - raw.length / SHRINK_PARTS - (raw.length != 0);
-    char *place = buffer_reserve(&writer->scratch, room);
-    int length = LZ4_compress_fast(raw.bytes, place, (int)raw.length, (int)room, ACCELERATION);
-    if (length <= 0) {
+    if (content->kind == SNAPSHOT_INDEX &&
+        compress_within(writer, raw, raw.length / INDEX_SHRINK_PARTS, stored)) {
+        return true;
+    }
+    const size_t room = raw.length - raw.length / SHRINK_PARTS - (raw.length != 0);
+    if (room == 0 || !compress_within(writer, raw, room, stored)) {
         writer->untried = writer->untried_next;
         if (writer->untried_next < SNAPSHOT_UNTRIED_MAX) {
             writer->untried_next *= 2;
@@ -187,10 +224,10 @@ static bool compress(struct snapshot_writer *writer, struct span raw, struct spa
         return false;
     }
     writer->untried_next = 1;
-    *stored = span_of(place, (size_t)length);
     return true;
 }
 
+/* Remembers a chunk for the index. */
 static void note_chunk(struct snapshot_writer *writer, const struct snapshot_chunk *chunk) {
     if (writer->chunks_count == writer->chunks_capacity) {
         writer->chunks_capacity = writer->chunks_capacity == 0 ? 64 : 2 * writer->chunks_capacity;
@@ -198,18 +235,10 @@ static void note_chunk(struct snapshot_writer *writer, const struct snapshot_chu
             memory_realloc(writer->chunks, writer->chunks_capacity * sizeof(*writer->chunks));
     }
     ASSERT(writer->chunks_count < UINT32_MAX);
-    uint32_t index = (uint32_t)writer->chunks_count;
     writer->chunks[writer->chunks_count++] = *chunk;
-    if (chunk->kind != SNAPSHOT_IMAGE) {
-        return;
-    }
-    for (uint32_t i = chunk->slot_first; i <= chunk->slot_last; i++) {
-        struct slot_note *note = &writer->slots[i];
-        note->chunk_first = note->chunk_end == 0 ? index : note->chunk_first;
-        note->chunk_end = index + 1;
-    }
 }
 
+/* Compresses and writes a chunk. The index is the last one, so it is never buffered. */
 static int add(struct snapshot_writer *writer, const struct snapshot_content *content) {
     struct snapshot_chunk chunk = {
         .kind = content->kind,
@@ -220,13 +249,15 @@ static int add(struct snapshot_writer *writer, const struct snapshot_content *co
         .raw_bytes = content->raw.length,
     };
     struct span stored = content->raw;
-    if (compress(writer, content->raw, &stored)) {
+    if (compress(writer, content, &stored)) {
         chunk.codec = SNAPSHOT_LZ4;
     }
     chunk.stored_bytes = stored.length;
     char header[SNAPSHOT_CHUNK_HEADER_BYTES];
     snapshot_chunk_write(header, &chunk, stored);
-    int status = put(writer, span_of(header, sizeof(header)), stored);
+    const struct span head = span_of(header, sizeof(header));
+    int status = content->kind == SNAPSHOT_INDEX ? write_out(writer, head, stored)
+                                                 : put(writer, head, stored);
     if (status == 0) {
         writer->sum = snapshot_sum(writer->sum, chunk.checksum);
         if (content->kind != SNAPSHOT_INDEX) {
@@ -247,36 +278,60 @@ int snapshot_writer_add(struct snapshot_writer *writer, const struct snapshot_co
 void snapshot_writer_slot(struct snapshot_writer *writer, uint16_t slot, uint64_t position,
                           uint64_t keys) {
     ASSERT(slot < SLOTS);
-    struct slot_note *note = &writer->slots[slot];
-    ASSERT(!note->is_noted);
+    ASSERT(!slot_set_has(&writer->noted, slot));
     ASSERT(position >= writer->begin);
     if (position > writer->position_max) {
         writer->position_max = position;
     }
-    note->is_noted = true;
-    note->position = position;
-    note->keys = keys;
+    if (writer->slots == NULL) {
+        writer->slots = memory_alloc(SLOTS * sizeof(*writer->slots));
+    }
+    slot_set_add(&writer->noted, slot);
+    writer->slots[slot] = (struct slot_note){.position = position, .keys = keys};
 }
 
 /* ---- finishing ---- */
+
+/* Finds the chunks of the GROUP_SLOTS slots that begin at `first`. */
+static void find_chunk_ranges(const struct snapshot_writer *writer, uint32_t first,
+                              struct chunk_range ranges[GROUP_SLOTS]) {
+    memset(ranges, 0, GROUP_SLOTS * sizeof(*ranges));
+    for (uint32_t i = 0; i < writer->chunks_count; i++) {
+        const struct snapshot_chunk *chunk = &writer->chunks[i];
+        if (chunk->kind != SNAPSHOT_IMAGE) {
+            continue;
+        }
+        for (uint32_t slot = chunk->slot_first > first ? chunk->slot_first : first;
+             slot <= chunk->slot_last && slot < first + GROUP_SLOTS; slot++) {
+            struct chunk_range *range = &ranges[slot - first];
+            range->first = range->end == 0 ? i : range->first;
+            range->end = i + 1;
+        }
+    }
+}
 
 /* Appends the rows of the slots to the index; answers how many there are, and adds up their
  * keys. */
 static uint64_t index_slots(const struct snapshot_writer *writer, struct buffer *index,
                             uint64_t *keys) {
     uint64_t count = 0;
+    struct chunk_range ranges[GROUP_SLOTS];
     for (uint32_t i = 0; i < SLOTS; i++) {
-        const struct slot_note *note = &writer->slots[i];
-        if (!note->is_noted) {
+        if (i % GROUP_SLOTS == 0) {
+            find_chunk_ranges(writer, i, ranges);
+        }
+        if (!slot_set_has(&writer->noted, (uint16_t)i)) {
             continue;
         }
-        ASSERT(note->keys == 0 || note->chunk_end != 0);
+        const struct slot_note *note = &writer->slots[i];
+        const struct chunk_range *range = &ranges[i % GROUP_SLOTS];
+        ASSERT(note->keys == 0 || range->end != 0);
         struct snapshot_slot slot = {
             .slot = (uint16_t)i,
             .position = note->position,
             .keys = note->keys,
-            .chunk_first = note->chunk_first,
-            .chunk_end = note->chunk_end,
+            .chunk_first = range->first,
+            .chunk_end = range->end,
         };
         snapshot_slot_row_write(buffer_reserve(index, SNAPSHOT_SLOT_ROW_BYTES), &slot);
         buffer_commit(index, SNAPSHOT_SLOT_ROW_BYTES);
@@ -286,9 +341,19 @@ static uint64_t index_slots(const struct snapshot_writer *writer, struct buffer 
     return count;
 }
 
+/* Writes the index, and adds up the keys of all slots. The index of even an empty server has half a
+ * megabyte, so all other buffers are freed as early as possible. */
 static int add_index(struct snapshot_writer *writer, uint64_t *keys) {
+    int status = write_out(writer, span_of(NULL, 0), span_of(NULL, 0));
+    if (status != 0) {
+        return status;
+    }
+    buffer_free(&writer->pending);
+    buffer_free(&writer->scratch);
     struct buffer index = BUFFER_EMPTY;
-    buffer_reserve(&index, SNAPSHOT_INDEX_HEAD_BYTES);
+    reserve_exactly(&index, SNAPSHOT_INDEX_HEAD_BYTES +
+                                writer->chunks_count * SNAPSHOT_CHUNK_ROW_BYTES +
+                                (size_t)slot_set_count(&writer->noted) * SNAPSHOT_SLOT_ROW_BYTES);
     buffer_commit(&index, SNAPSHOT_INDEX_HEAD_BYTES);
     for (size_t i = 0; i < writer->chunks_count; i++) {
         snapshot_chunk_row_write(buffer_reserve(&index, SNAPSHOT_CHUNK_ROW_BYTES),
@@ -296,10 +361,12 @@ static int add_index(struct snapshot_writer *writer, uint64_t *keys) {
         buffer_commit(&index, SNAPSHOT_CHUNK_ROW_BYTES);
     }
     uint64_t slots = index_slots(writer, &index, keys);
+    memory_free(writer->slots);
+    writer->slots = NULL;
     bytes_store_u64(index.bytes, writer->chunks_count);
     bytes_store_u64(index.bytes + 8, slots);
     writer->untried = 0;
-    int status =
+    status =
         add(writer, &(struct snapshot_content){.kind = SNAPSHOT_INDEX, .raw = buffer_span(&index)});
     buffer_free(&index);
     return status;

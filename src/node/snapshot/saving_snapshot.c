@@ -117,6 +117,7 @@ static int write_images(struct saving *saving, struct snapshot_writer *writer,
         const struct cutting_slot *done = &saving->cutting->slots[slot];
         snapshot_writer_slot(writer, (uint16_t)slot, done->position, done->keys);
     }
+    cutting_free_slots(saving->cutting);
     return error;
 }
 

@@ -11,6 +11,11 @@
 
 /* Bytes of each entry that are fetched ahead of its turn. */
 #define FETCH_BYTES 256
+/* A store with less data than SMALL_STORE_BYTES gets small chunks. Otherwise the unused capacity of
+ * each worker's last chunk could exceed the data. */
+#define SMALL_STORE_BYTES (4 * IMAGE_CHUNK_BYTES)
+#define SMALL_CHUNK_BYTES ((size_t)28 * 1024)
+#define SMALL_CHUNK_ROOM_BYTES ((size_t)32 * 1024)
 
 struct cut_table {
     struct bucket_walk walk;
@@ -37,6 +42,7 @@ struct cut_value {
 struct cut {
     struct cut_plan plan;
     struct image_chunk *chunk;
+    bool is_chunk_small;
     uint32_t chunk_database; /* that the chunk's last slot record names */
     bool has_slot_record;
     struct cut_backlog backlog;
@@ -89,13 +95,17 @@ static void chunk_give(struct cut *cut) {
     }
 }
 
-/* The chunk for the next record, which is of that database. */
+/* Returns the chunk for the next record, which is of that database. */
 static struct image_chunk *chunk_for(struct cut *cut, uint32_t database) {
-    if (cut->chunk != NULL && image_chunk_bytes(cut->chunk) >= IMAGE_CHUNK_BYTES) {
+    const size_t full_bytes = cut->is_chunk_small ? SMALL_CHUNK_BYTES : IMAGE_CHUNK_BYTES;
+    if (cut->chunk != NULL && image_chunk_bytes(cut->chunk) >= full_bytes) {
         chunk_give(cut);
     }
     if (cut->chunk == NULL) {
-        cut->chunk = image_chunk_new();
+        const struct store *store = cut->plan.store;
+        cut->is_chunk_small = store->heap.used_bytes < SMALL_STORE_BYTES && store->cold == NULL;
+        cut->chunk = image_chunk_new_sized(cut->is_chunk_small ? SMALL_CHUNK_ROOM_BYTES
+                                                               : IMAGE_CHUNK_ROOM_BYTES);
         cut->has_slot_record = false;
     }
     if (!cut->has_slot_record || cut->chunk_database != database) {

@@ -26,11 +26,14 @@ static const char transaction_head[1 + ESCAPE_BYTES] = {IMAGE_ESCAPE, IMAGE_TRAN
 /* ---- chunks ---- */
 
 struct image_chunk *image_chunk_new(void) {
+    return image_chunk_new_sized(IMAGE_CHUNK_ROOM_BYTES);
+}
+
+struct image_chunk *image_chunk_new_sized(size_t room_bytes) {
     struct image_chunk *chunk = memory_alloc_zeroed(sizeof(*chunk));
     list_init(&chunk->link);
     /* buffer_reserve() would take twice as much, for a buffer that grows on. */
-    chunk->bytes = (struct buffer){.bytes = memory_alloc(IMAGE_CHUNK_ROOM_BYTES),
-                                   .capacity = IMAGE_CHUNK_ROOM_BYTES};
+    chunk->bytes = (struct buffer){.bytes = memory_alloc(room_bytes), .capacity = room_bytes};
     return chunk;
 }
 

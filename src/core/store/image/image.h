@@ -96,6 +96,8 @@ struct image_chunk {
 };
 
 struct image_chunk *image_chunk_new(void);
+/* The same with another initial capacity than IMAGE_CHUNK_ROOM_BYTES. */
+struct image_chunk *image_chunk_new_sized(size_t room_bytes);
 void image_chunk_free(struct image_chunk *chunk);
 
 static inline size_t image_chunk_bytes(const struct image_chunk *chunk) {

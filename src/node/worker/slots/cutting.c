@@ -8,6 +8,8 @@
 #include "node/worker/script_needs.h"
 #include "node/worker/slots/applying.h"
 
+#define SLOTS_BYTES (SLOTS * sizeof(struct cutting_slot))
+
 /* Counts memory of images. maxmemory does not limit it: node_counted_memory() leaves it out. */
 static void count_memory(struct node *node, size_t bytes) {
     atomic_fetch_add_explicit(&node->counters.cutting_bytes, bytes, memory_order_relaxed);
@@ -69,7 +71,7 @@ static void slot_is_done(void *context, uint16_t slot, uint64_t position, uint64
         wake_calls(worker->node);
     }
     cutting->slots[slot] =
-        (struct cutting_slot){.position = position, .keys = keys, .is_done = true};
+        (struct cutting_slot){.position = position, .keys = keys & INT64_MAX, .is_done = true};
     atomic_fetch_add_explicit(&cutting->keys_done, keys, memory_order_relaxed);
 }
 
@@ -398,8 +400,9 @@ void cutting_turn_give(struct cutting_turn *turn) {
 
 /* The struct is large, so it is declared as image memory before the allocator counts it. */
 static struct cutting *cutting_new(const struct cutting_plan *plan) {
-    count_memory(plan->node, sizeof(struct cutting));
+    count_memory(plan->node, sizeof(struct cutting) + SLOTS_BYTES);
     struct cutting *cutting = memory_alloc_zeroed(sizeof(*cutting));
+    cutting->slots = memory_alloc_zeroed(SLOTS_BYTES);
     cutting->plan = *plan;
     cutting->node = plan->node;
     cutting->working = plan->node->worker_count;
@@ -536,6 +539,14 @@ void cutting_chunk_free(struct node *node, struct image_chunk *chunk) {
     uncount_memory(node, bytes); /* Last: until it is freed, the allocator counts it, too. */
 }
 
+void cutting_free_slots(struct cutting *cutting) {
+    if (cutting->slots != NULL) {
+        memory_free(cutting->slots);
+        cutting->slots = NULL;
+        uncount_memory(cutting->node, SLOTS_BYTES);
+    }
+}
+
 void cutting_give_up(struct cutting *cutting) {
     atomic_store(&cutting->is_given_up, true);
     for (uint32_t i = 0; i < cutting->node->worker_count; i++) {
@@ -563,6 +574,7 @@ void cutting_free(struct cutting *cutting) {
         cutting_stored(cutting, image_chunk_bytes(chunk));
         cutting_chunk_free(node, chunk);
     }
+    cutting_free_slots(cutting);
     memory_free(cutting->posts);
     mutex_destroy(&cutting->mutex);
     pthread_cond_destroy(&cutting->changed);

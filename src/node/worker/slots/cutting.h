@@ -39,8 +39,8 @@
 /* What the image of a slot is. */
 struct cutting_slot {
     uint64_t position;
-    uint64_t keys;
-    bool is_done;
+    uint64_t keys : 63;
+    bool is_done : 1;
 };
 
 struct cutting_plan {
@@ -75,7 +75,8 @@ struct cutting {
     atomic_uint_least64_t keys_done;
     atomic_uint_least64_t early_buckets; /* serialised before their turn */
     atomic_uint_least64_t writes_held;
-    struct cutting_slot slots[SLOTS]; /* written by the slot's worker, read when all are done */
+    /* [SLOTS], until cutting_free_slots(). Written by the slot's worker, read when all are done. */
+    struct cutting_slot *slots;
 };
 
 /* The node's turn to cut. */
@@ -107,6 +108,8 @@ bool cutting_is_congested(const struct cutting *cutting);
 void cutting_stored(struct cutting *cutting, size_t bytes);
 /* Until then its memory counts as the server's own. */
 void cutting_chunk_free(struct node *node, struct image_chunk *chunk);
+/* Frees cutting.slots early, for a caller that has read them. All workers must be done. */
+void cutting_free_slots(struct cutting *cutting);
 /* The image is not wanted any more: the workers end their cuts. */
 void cutting_give_up(struct cutting *cutting);
 /* Of cutting_begin(): under a stop of all workers: nothing of it is left in them. */

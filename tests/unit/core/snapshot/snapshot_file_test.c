@@ -1,4 +1,5 @@
 #include "base/io/write_behind.h"
+#include "base/memory.h"
 #include "base/random.h"
 #include "core/snapshot/snapshot_reader.h"
 #include "core/snapshot/snapshot_writer.h"
@@ -182,6 +183,64 @@ START_TEST(a_slot_knows_its_position_keys_and_chunks) {
         ck_assert_ptr_null(snapshot_reader_slot(reader, missing[i]));
     }
     snapshot_reader_close(reader);
+    fixture_close(&fixture);
+}
+END_TEST
+
+START_TEST(each_of_all_slots_knows_its_chunks) {
+    enum { CHUNK_SLOTS = 1500 };
+    struct fixture fixture;
+    fixture_open(&fixture);
+    /* Neighboring chunks share a slot. */
+    for (uint32_t first = 0; first < SLOTS; first += CHUNK_SLOTS) {
+        const uint32_t last = first + CHUNK_SLOTS < SLOTS ? first + CHUNK_SLOTS : SLOTS - 1;
+        add_image(fixture.writer, (uint16_t)first, (uint16_t)last, span_of_string("image"));
+    }
+    /* Random numbers make an index that shrinks less than usual. */
+    struct random random;
+    random_seed(&random, 1);
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        snapshot_writer_slot(fixture.writer, slot, BEGIN + random_below(&random, END - BEGIN),
+                             random_below(&random, UINT64_C(1) << 48));
+    }
+    ck_assert_int_eq(finish(&fixture), 0);
+    struct snapshot_reader *reader;
+    ck_assert_int_eq(open_file(&fixture, &reader), SNAPSHOT_READ_DONE);
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        const struct snapshot_slot *row = snapshot_reader_slot(reader, slot);
+        ck_assert_uint_eq(row->chunk_first, slot == 0 ? 0 : (slot - 1U) / CHUNK_SLOTS);
+        ck_assert_uint_eq(row->chunk_end, slot / CHUNK_SLOTS + 1U);
+    }
+    snapshot_reader_close(reader);
+    fixture_close(&fixture);
+}
+END_TEST
+
+/* The most memory that the thread has had at a write. */
+static int64_t write_peak_bytes;
+
+static int write_and_measure(struct disk_file *file, const struct iovec *parts, size_t count,
+                             uint64_t offset) {
+    const struct memory_thread thread = memory_thread_find();
+    const int64_t bytes = memory_thread_bytes(&thread);
+    write_peak_bytes = bytes > write_peak_bytes ? bytes : write_peak_bytes;
+    return memory_disk_write(file, parts, count, offset);
+}
+
+/* Even an empty server writes an index of all slots. A sanitizer's allocator reports no memory. */
+START_TEST(a_small_snapshot_needs_less_than_twice_the_memory_of_its_index) {
+    struct fixture fixture = {.report = BUFFER_EMPTY};
+    memory_disk_init(&fixture.disk);
+    fixture.disk.disk.write = write_and_measure;
+    const struct memory_thread thread = memory_thread_find();
+    const int64_t before = write_peak_bytes = memory_thread_bytes(&thread);
+    int error;
+    fixture.writer = writer_new(&fixture, &error);
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        snapshot_writer_slot(fixture.writer, slot, BEGIN, 0);
+    }
+    ck_assert_int_eq(finish(&fixture), 0);
+    ck_assert_int_lt(write_peak_bytes - before, (int64_t)2 * SLOTS * SNAPSHOT_SLOT_ROW_BYTES);
     fixture_close(&fixture);
 }
 END_TEST
@@ -486,6 +545,8 @@ int main(void) {
     const TTest *tests[] = {
         what_was_written_is_read,
         a_slot_knows_its_position_keys_and_chunks,
+        each_of_all_slots_knows_its_chunks,
+        a_small_snapshot_needs_less_than_twice_the_memory_of_its_index,
         a_file_without_chunks_is_whole,
         chunks_of_any_length_come_back,
         what_does_not_shrink_is_stored_raw_and_tried_again_later,

@@ -966,6 +966,57 @@ START_TEST(digest_of_gathered_cold_slots_is_the_sum_of_their_moments) {
 }
 END_TEST
 
+struct chunk_sums {
+    size_t content_bytes;
+    size_t memory_bytes;
+};
+
+static uint64_t position_zero(void *context) {
+    (void)context;
+    return 0;
+}
+
+static void sum_chunk(void *context, struct image_chunk *chunk) {
+    struct chunk_sums *sums = context;
+    sums->content_bytes += image_chunk_bytes(chunk);
+    sums->memory_bytes += image_chunk_memory_bytes(chunk);
+    image_chunk_free(chunk);
+}
+
+static void ignore_slot(void *context, uint16_t slot, uint64_t position, uint64_t keys) {
+    (void)context;
+    (void)slot;
+    (void)position;
+    (void)keys;
+}
+
+START_TEST(chunks_of_a_small_store_take_little_more_memory_than_their_content) {
+    struct fixture *fixture = fixture_open(SEED);
+    struct store *store = fixture->source;
+    for (unsigned i = 0; i < 4000; i++) {
+        char text[TEXT_BYTES];
+        const struct span key = span_of(text, (size_t)snprintf(text, sizeof(text), "page:%u", i));
+        struct string_put put = {.bytes = span_of_string("value"), .expiry_ms = ENTRY_NO_EXPIRY};
+        value_string_put(store, 0, slot_of_key(key), store_hash(store, key), key, NULL, &put);
+    }
+    struct chunk_sums sums = {0};
+    struct cut *cut = cut_new(&(struct cut_plan){
+        .store = store,
+        .target = {.context = &sums,
+                   .position = position_zero,
+                   .chunk = sum_chunk,
+                   .slot_done = ignore_slot},
+        .slot_count = SLOTS,
+        .step_bytes = CUT_STEP_BYTES,
+    });
+    while (!cut_step(cut, &(struct cut_work){0})) {
+    }
+    cut_free(cut);
+    ck_assert_uint_lt(sums.memory_bytes, 2 * sums.content_bytes);
+    fixture_close(fixture);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         cut_holds_what_each_slot_held_when_its_cut_began,
@@ -985,6 +1036,7 @@ int main(void) {
         cut_holds_cold_values_and_leaves_the_reading_to_jobs,
         cut_pauses_for_a_stalled_disk_and_can_end_before_its_jobs,
         digest_of_gathered_cold_slots_is_the_sum_of_their_moments,
+        chunks_of_a_small_store_take_little_more_memory_than_their_content,
     };
     return unit_run(unit_suite("cut", tests, UNIT_COUNT(tests)));
 }
