@@ -230,16 +230,16 @@ static long long counted_memory(redisContext *client) {
     return bytes;
 }
 
-/* Redis 8.8 needs about 1,200 bytes for each of these databases. */
+/* Redis 8.8 needs over 1,100 bytes for each of these databases, also as a replica. */
 START_TEST(small_databases_cost_what_their_keys_cost) {
-    const long long bytes_max = 1000LL * 2400;
+    const long long bytes_max = 1000LL * 2200;
     const char *options = "--databases 1000 --maxmemory 32mb --maxmemory-policy allkeys-lru";
     struct server server = server_start(server_worker_options[_i], options, NULL);
     struct server other = server_start(server_worker_options[_i], options, NULL);
     redisContext *client = server_connect(&server);
     redisContext *replica = server_connect(&other);
     const long long before = counted_memory(client);
-    const long long replica_before = counted_memory(replica);
+    const long long replica_before = info(replica, "used_memory");
     fill_databases(client, 1000, 10);
     eventually_int(counted_memory(client), <, before + bytes_max);
     ck_assert_int_eq(info(client, "evicted_keys"), 0);
@@ -247,7 +247,15 @@ START_TEST(small_databases_cost_what_their_keys_cost) {
     wait_for_link(replica, true);
     EXPECT(replica, "+OK", "SELECT 999");
     EXPECT(replica, ":10", "DBSIZE");
-    eventually_int(counted_memory(replica), <, replica_before + bytes_max);
+    eventually_int(info(replica, "used_memory"), <, replica_before + bytes_max);
+    EXPECT(client, "+OK", "SAVE");
+    redisFree(client);
+    server_kill(&server);
+    server_restart(&server, server_worker_options[_i], options, NULL);
+    client = server_connect(&server);
+    EXPECT(client, "+OK", "SELECT 999");
+    expect_soon(client, ":10", "DBSIZE");
+    eventually_int(counted_memory(client), <, before + bytes_max);
     redisFree(client);
     redisFree(replica);
     server_stop(&server);
@@ -376,6 +384,74 @@ START_TEST(a_restarted_cluster_primary_logs_all_its_evictions) {
 }
 END_TEST
 
+START_TEST(a_removed_replica_does_not_evict_its_copy) {
+    struct server nodes[2] = {node_start(DEBUG), node_start("--maxmemory-policy allkeys-lru")};
+    nodes_meet(nodes, 2);
+    redisContext *primary = server_connect(&nodes[0]);
+    redisContext *replica = server_connect(&nodes[1]);
+    char command[96];
+    snprintf(command, sizeof(command), "CLUSTER REPLICATE %.40s", node_id(&nodes[0]).bytes);
+    EXPECT(primary, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    EXPECT(replica, "+OK", command);
+    barrier_cluster(nodes, 2);
+    EXPECT(primary, "+OK", "DEBUG POPULATE 2000 key 1000");
+    barrier_replicas(nodes, 2);
+    leave_room(replica, -1024LL * 1024);
+    snprintf(command, sizeof(command), "CLUSTER FORGET %.40s", node_id(&nodes[1]).bytes);
+    EXPECT(primary, "+OK", command);
+    EXPECT(replica, "+OK", "CLUSTER RESET HARD");
+    expect_soon(replica, ":0", "DBSIZE");
+    ck_assert_int_eq(info(replica, "evicted_keys"), 0);
+    redisFree(primary);
+    redisFree(replica);
+    nodes_stop(nodes, 2);
+}
+END_TEST
+
+START_TEST(a_cluster_node_evicts_only_while_it_owns_slots) {
+    struct server node = server_start(server_worker_options[_i], "--cluster-enabled yes", DEBUG,
+                                      "--maxmemory-policy allkeys-lru", NULL);
+    redisContext *client = server_connect(&node);
+    EXPECT(client, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    expect_soon(client, "+OK", "SET first 1");
+    EXPECT(client, "+OK", "DEBUG POPULATE 2000 key 1000");
+    EXPECT(client, "+OK", "CLUSTER DELSLOTSRANGE 0 16383");
+    leave_room(client, -1024LL * 1024);
+    EXPECT_PART(client, "CLUSTERDOWN", "SET second 1");
+    EXPECT(client, ":2001", "DBSIZE");
+    ck_assert_int_eq(info(client, "evicted_keys"), 0);
+    EXPECT(client, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    eventually_int(info(client, "evicted_keys"), >, 0);
+    redisFree(client);
+    server_stop(&node);
+}
+END_TEST
+
+START_TEST(a_node_without_slots_evicts_for_the_keys_that_it_imports) {
+    struct server nodes[2] = {node_start(NULL), node_start("--maxmemory-policy allkeys-lru")};
+    nodes_meet(nodes, 2);
+    redisContext *source = server_connect(&nodes[0]);
+    redisContext *target = server_connect(&nodes[1]);
+    EXPECT(source, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    barrier_cluster(nodes, 2);
+    char command[96];
+    /* The slot of {a}. */
+    snprintf(command, sizeof(command), "CLUSTER SETSLOT 15495 IMPORTING %.40s",
+             node_id(&nodes[0]).bytes);
+    EXPECT(target, "+OK", command);
+    leave_room(target, 2LL * 1024 * 1024);
+    for (int i = 0; i < 100; i++) {
+        snprintf(command, sizeof(command), "SETRANGE {a}%d 49999 x", i);
+        EXPECT(target, "+OK", "ASKING");
+        EXPECT(target, ":50000", command);
+    }
+    ck_assert_int_gt(info(target, "evicted_keys"), 0);
+    redisFree(source);
+    redisFree(target);
+    nodes_stop(nodes, 2);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         neither_snapshots_nor_new_replicas_evict_keys,
@@ -389,6 +465,9 @@ int main(void) {
         library_variables_are_freed_without_further_calls,
         commands_during_loading_evict_nothing,
         a_restarted_cluster_primary_logs_all_its_evictions,
+        a_removed_replica_does_not_evict_its_copy,
+        a_cluster_node_evicts_only_while_it_owns_slots,
+        a_node_without_slots_evicts_for_the_keys_that_it_imports,
     };
     return unit_run(server_suite("memory", tests, UNIT_COUNT(tests)));
 }

@@ -1,6 +1,7 @@
 #include "node/worker/slots/removal.h"
 
 #include "base/memory.h"
+#include "core/cluster/map/map_moves.h"
 #include "core/commands/stream/stream.h"
 #include "core/store/adaptive/adaptive.h"
 #include "core/store/adaptive/rebase.h"
@@ -9,6 +10,7 @@
 #include "core/store/eviction.h"
 #include "core/store/expiry.h"
 #include "core/store/shadow_cache.h"
+#include "node/worker/cluster.h"
 #include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/overflow.h"
@@ -417,6 +419,31 @@ static bool leaves_eviction(const struct worker *worker) {
     return node_is_led(node) && (node->options->replica_ignore_maxmemory || may_lead_again);
 }
 
+/* Whether a slot migration, atomic or key by key, is bringing slots to this node. */
+static bool receives_slots(const struct cluster *cluster) {
+    const struct map *map = cluster->map;
+    struct slot_set arriving = {.bits = {0}};
+    map_add_arriving_slots(map, map->nodes[cluster->myself].shard, &arriving);
+    bool receives = !slot_set_is_empty(&arriving);
+    for (uint32_t slot = 0; !receives && slot < SLOTS; slot++) {
+        receives = map->slots[slot].importer == cluster->myself;
+    }
+    return receives;
+}
+
+/* Whether this cluster node follows no primary, but the topology gives it no slots to write to. A
+ * removed replica is in that state while it still has its copy. Evictions would make room for no
+ * write, so the keys stay. The check is slow only on such a node. */
+static bool lacks_slots(const struct node *node) {
+    const struct cluster *cluster = node->cluster;
+    if (cluster == NULL || cluster->map == NULL || node_is_led(node)) {
+        return false;
+    }
+    const struct map *map = cluster->map;
+    return !cluster->is_primary ||
+           (map->shards[map->nodes[cluster->myself].shard].slots == 0 && !receives_slots(cluster));
+}
+
 enum removal_means removal_means_of(const struct worker *worker) {
     const struct node *node = worker->node;
     if (spares_keys(node)) {
@@ -424,8 +451,9 @@ enum removal_means removal_means_of(const struct worker *worker) {
     }
     const bool has_offer = atomic_load(&worker->eviction_best) != EVICTION_OFFER_NONE ||
                            victim_store_best_other(worker) != EVICTION_OFFER_NONE;
-    return has_offer && !worker->is_paused && !leaves_eviction(worker) ? REMOVAL_BY_EVICTING
-                                                                       : REMOVAL_IMPOSSIBLE;
+    const bool may_evict =
+        has_offer && !worker->is_paused && !leaves_eviction(worker) && !lacks_slots(node);
+    return may_evict ? REMOVAL_BY_EVICTING : REMOVAL_IMPOSSIBLE;
 }
 
 /* How far memory may exceed the limit while nothing can be evicted. Pinned keys can soon be evicted
@@ -460,7 +488,7 @@ __attribute__((noinline)) static enum removal_room relieve_shortage(struct worke
             return room;
         }
     }
-    if (worker->is_paused || leaves_eviction(worker)) {
+    if (worker->is_paused || leaves_eviction(worker) || lacks_slots(worker->node)) {
         return REMOVAL_ROOM;
     }
     /* A write that would have to wait for memory may use all evictions left in this tick. Otherwise
@@ -526,7 +554,8 @@ void removal_evict_step(struct worker *worker) {
     removal_note_keys(worker);
     bool is_asked = atomic_load_explicit(&worker->is_asked_for_room, memory_order_relaxed);
     int64_t bytes = is_asked ? -slack_of(options) : 0;
-    if (!spares_keys(worker->node) && is_short_of_memory_now(worker, bytes)) {
+    if (!spares_keys(worker->node) && is_short_of_memory_now(worker, bytes) &&
+        !lacks_slots(worker->node)) {
         evict(worker, (struct eviction_run){.excess_bytes = bytes,
                                             .steps_left = UINT32_MAX,
                                             .urgent_goal_bytes = urgent_goal(worker)});

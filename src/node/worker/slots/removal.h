@@ -9,6 +9,8 @@
  * A worker that is short of memory evicts from the store with the best victims. If that store is
  * busy, its own worker is asked to make room ahead of need. Meanwhile memory may go somewhat beyond
  * the limit.
+ *
+ * A cluster node that owns no slots and receives none evicts nothing.
  */
 #ifndef TARN_WORKER_REMOVAL_H
 #define TARN_WORKER_REMOVAL_H
