@@ -529,16 +529,6 @@ static enum dispatch_outcome run_waiting(struct worker *worker, struct connectio
     return DISPATCH_BLOCK;
 }
 
-static struct queued_command command_of(const struct connection *connection,
-                                        const struct request *request) {
-    return (struct queued_command){
-        .command = request->command,
-        .args = request_args(connection, request),
-        .blocks = request->has_blocks ? connection->requests->blocks : NULL,
-        .args_count = request->args_count,
-    };
-}
-
 /* Takes the write token for EXEC or PIN. Any result but DISPATCH_DONE says how the request
  * waits. */
 static enum dispatch_outcome take_token(struct worker *worker, struct connection *connection) {
@@ -823,7 +813,7 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
                                      const struct request *request, bool is_stopped,
                                      const struct route *route, struct reply_mark *mark) {
     unsigned flags = request->command->command->flags;
-    struct queued_command command = command_of(connection, request);
+    struct queued_command command = request_command(connection, request);
     gate_begin_group(worker);
     if (UNLIKELY((connection->flags & CONNECTION_BULK_SHARE) != 0)) {
         notes_mark_command(worker, 0);
@@ -868,7 +858,7 @@ static void queue(struct worker *worker, struct connection *connection,
                          "ERR Command not allowed inside a transaction");
         return;
     }
-    struct queued_command queued = command_of(connection, request);
+    struct queued_command queued = request_command(connection, request);
     if (!request->is_for_node && UNLIKELY(worker_make_room(worker) == REMOVAL_NO_ROOM) &&
         (queued_command_flags(worker, &queued) & COMMAND_DENY_OOM) != 0) {
         admission_reject(worker, connection, request->command, ADMISSION_OUT_OF_MEMORY);
@@ -906,7 +896,7 @@ static bool plan_overrides(struct worker *worker, struct connection *connection,
                            const struct request *request) {
     const struct node *node = worker->node;
     if (connection->plan == NULL && node->plan_overrides != NULL) {
-        const struct queued_command command = command_of(connection, request);
+        const struct queued_command command = request_command(connection, request);
         const struct transaction *queue = connection->transaction;
         if (!connection_in_multi(connection)) {
             connection->plan = node->plan_overrides(worker, connection, &command, 1);
@@ -936,7 +926,7 @@ __attribute__((noinline)) static bool prepare_values(struct worker *worker,
                                                      struct connection *connection, bool is_stopped,
                                                      enum dispatch_outcome *outcome) {
     const struct request_list *list = connection->requests;
-    const struct queued_command command = command_of(connection, &list->items[list->next]);
+    const struct queued_command command = request_command(connection, &list->items[list->next]);
     bool is_cold = false;
     *outcome = worker->may_fetch ? fetching_prepare(worker, connection, is_stopped, &is_cold)
                                  : DISPATCH_DONE;
@@ -986,7 +976,7 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
     size_t text_before = mark->at;
     outcome = execute(worker, connection, request, is_stopped, route, mark);
     if (LIKELY(outcome == DISPATCH_DONE || outcome == DISPATCH_BLOCK)) {
-        struct queued_command command = command_of(connection, request);
+        struct queued_command command = request_command(connection, request);
         /* A gather has moved the mark back to where its first part wrote. */
         note_sizes(worker, connection, &command, request->bytes,
                    reply_bytes(&connection->reply) - bytes_before + (text_before - mark->at));
@@ -1041,7 +1031,7 @@ static inline enum dispatch_outcome dispatch_plain(struct worker *worker,
     if ((LIKELY(worker->node->store_options->maxmemory == 0) ||
          make_room(worker, connection, request, is_stopped, &outcome)) &&
         has_values(worker, connection, is_stopped, &outcome)) {
-        struct queued_command command = command_of(connection, request);
+        struct queued_command command = request_command(connection, request);
         connection_count_command(connection, request->command);
         gate_begin_group(worker);
         note_reply(worker, connection, request->command->command);
@@ -1079,7 +1069,7 @@ __attribute__((noinline)) static enum dispatch_outcome dispatch_read(struct work
     if ((worker->node->store_options->maxmemory == 0 ||
          make_room(worker, connection, request, is_stopped, &outcome)) &&
         has_values(worker, connection, is_stopped, &outcome)) {
-        const struct queued_command command = command_of(connection, request);
+        const struct queued_command command = request_command(connection, request);
         const size_t bytes_before = reply_bytes(&connection->reply);
         connection_count_command(connection, request->command);
         gate_begin_group(worker);

@@ -19,20 +19,20 @@
 #define RETRY_MS 10
 
 /* The sizes are just below size classes of the allocator, because the last element exceeds them. */
-const struct read_limits long_reads_limits = {
-    .at_once = {.elements = 4096, .bytes = (size_t)496 * 1024},
-    .step = {.elements = 1024, .bytes = (size_t)60 * 1024},
-    .clock_us = clock_monotonic_us,
-};
+#define AT_ONCE_BYTES ((size_t)496 * 1024)
+#define STEP_BYTES ((size_t)60 * 1024)
+#define READ_LIMITS(at_once_bytes)                                                                 \
+    {                                                                                              \
+        .at_once = {.elements = 4096, .bytes = (at_once_bytes)},                                   \
+        .step = {.elements = 1024, .bytes = STEP_BYTES}, .clock_us = clock_monotonic_us            \
+    }
+
+const struct read_limits long_reads_limits = READ_LIMITS(AT_ONCE_BYTES);
 
 /* A read waits with what it has read at once. During an overflow, only so many get the normal
  * limits. */
 #define NORMAL_READS_MAX 16
-static const struct read_limits tight_limits = {
-    .at_once = {.elements = 4096, .bytes = (size_t)60 * 1024},
-    .step = {.elements = 1024, .bytes = (size_t)60 * 1024},
-    .clock_us = clock_monotonic_us,
-};
+static const struct read_limits tight_limits = READ_LIMITS(STEP_BYTES);
 
 const struct read_limits *long_reads_overflow_limits(const struct connection *connection) {
     const bool is_crowded =

@@ -98,9 +98,7 @@ bool large_replies_hold(struct worker *worker, const struct connection *connecti
         !overflow_applies_to(connection) || has_begun(connection)) {
         return false;
     }
-    const struct queued_command command = {.command = request->command,
-                                           .args = request_args(connection, request),
-                                           .args_count = request->args_count};
+    const struct queued_command command = request_command(connection, request);
     const uint64_t kind =
         kind_of(&command, connection_in_multi(connection) ? connection->transaction->commands_count
                                                           : request->args_count);
