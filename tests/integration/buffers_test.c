@@ -716,8 +716,8 @@ static void check_publish(const struct server *nodes) {
         EXPECT_PART(subscribers[i], ":1", "SUBSCRIBE c");
     }
     expect_script(client, "done",
-                  "local m = ('x'):rep(500) for i = 1, 4000 do redis.call('publish', 'c', m) end "
-                  "return 'done'");
+                  "local m = ('x'):rep(500) for i = 1, 40000 do redis.call('publish', 'c', i .. m) "
+                  "end return 'done'");
     server_resume(&nodes[2]);
     eventually_int(info(client, "evicted_clients"), >, 0);
     ck_assert_int_eq(info(client, "evicted_keys"), 0);

@@ -332,13 +332,18 @@ END_TEST
 
 #define CROWD_MAX 800
 
+/* Gives each client another pattern. A message names its pattern, so the clients cannot share it. */
+#define OWN_PATTERN "PSUBSCRIBE"
+
 /* Connects clients that send one command and then stop reading. */
 static void crowd_connect(const struct server *server, redisContext **crowd, int count,
                           const char *command) {
     for (int i = 0; i < count; i++) {
         crowd[i] = server_connect(server);
         (void)client_ask(crowd[i], "HELLO 3");
-        client_send(crowd[i], command);
+        char subscription[32];
+        snprintf(subscription, sizeof(subscription), "PSUBSCRIBE new[s%d]", i);
+        client_send(crowd[i], strcmp(command, OWN_PATTERN) == 0 ? subscription : command);
         char byte;
         ck_assert_int_eq(recv(crowd[i]->fd, &byte, 1, 0), 1);
     }
@@ -368,18 +373,18 @@ static void flood_run(const struct server *server, const struct flood *flood) {
     client_send(client, "CLIENT REPLY OFF");
     send_repeated(client, request, flood->runs);
     EXPECT(client, "+OK", "CLIENT REPLY ON");
-    ck_assert_int_gt(info(client, "evicted_clients"), 0);
+    ck_assert_int_eq(info(client, "evicted_clients") > 0, strcmp(flood->listen, OWN_PATTERN) == 0);
     redisFree(client);
     crowd_free(crowd, flood->receivers);
 }
 
-#define PUBLISH_4_KB "redis.call('PUBLISH', 'news', ('m'):rep(4000))"
+#define PUBLISH_4_KB "redis.call('PUBLISH', 'news', redis.call('TIME')[2] .. ('m'):rep(4000))"
 #define CHANGE_LONG_KEY                                                                            \
     "local k = ('k'):rep(800) .. i redis.pcall('SET', k, 1) redis.call('DEL', k)"
 
 static const struct flood floods[] = {
-    {"--workers 1", "SUBSCRIBE news", 100, PUBLISH_4_KB, 2000},
-    {"--workers 1 " LRU, "SUBSCRIBE news", 100, PUBLISH_4_KB, 2000},
+    {"--workers 1", OWN_PATTERN, 100, PUBLISH_4_KB, 2000},
+    {"--workers 1 " LRU, OWN_PATTERN, 100, PUBLISH_4_KB, 2000},
     {"--workers 1 " LRU, "CLIENT TRACKING ON BCAST", 20,
      "for i = 1, 300 do " CHANGE_LONG_KEY " end", 100},
 };
@@ -388,6 +393,101 @@ START_TEST(writers_do_not_outrun_the_output_of_their_pushes) {
     struct server server = cache_start(floods[_i].options);
     flood_run(&server, &floods[_i]);
     ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    server_stop(&server);
+}
+END_TEST
+
+#define PUBLISH_1_KB "redis.call('PUBLISH', 'news', i .. ('m'):rep(1000))"
+#define EVENTS "--notify-keyspace-events Eg$ "
+
+/* A statement causes `pushes` pushes. Those of `fitting` runs fit the bound once, but not once per
+ * receiver or per worker. */
+static const struct {
+    const char *options;
+    const char *listen;
+    const char *statement;
+    int fitting;
+    int pushes;
+} sources[] = {
+    {"--workers 1 " LRU, "SUBSCRIBE news", PUBLISH_1_KB, 12000, 1},
+    {"--workers 4 " LRU, "SUBSCRIBE news", PUBLISH_1_KB, 12000, 1},
+    {"--workers 4 " LRU, "SUBSCRIBE news", "redis.call('PUBLISH', 'news', i .. ('m'):rep(5e5))", 24,
+     1},
+    {"--workers 4 " LRU, "MONITOR", PUBLISH_1_KB, 12000, 1},
+    {"--workers 1 " EVENTS LRU, "PSUBSCRIBE __key*", CHANGE_LONG_KEY, 4500, 2},
+    {"--workers 4 " EVENTS LRU, "PSUBSCRIBE __key*", CHANGE_LONG_KEY, 4500, 2},
+};
+
+/* Connects clients that have read the reply to the command. */
+static void listeners_connect(const struct server *server, redisContext **crowd,
+                              const char *listen) {
+    for (int i = 0; i < CLIENTS; i++) {
+        crowd[i] = server_connect(server);
+        (void)client_ask(crowd[i], listen);
+    }
+}
+
+static void script_repeat(redisContext *client, const char *statement, int count) {
+    load_run(client, (struct load){statement, count, 1, .is_first = true, .is_one_script = true});
+}
+
+START_TEST(all_receivers_get_a_burst_that_fits_once) {
+    struct server server = cache_start(sources[_i].options);
+    redisContext *client = server_connect(&server);
+    redisContext *crowd[CLIENTS];
+    listeners_connect(&server, crowd, sources[_i].listen);
+    script_repeat(client, sources[_i].statement, sources[_i].fitting);
+    for (int i = 0; i < CLIENTS; i++) {
+        for (int push = 0; push < sources[_i].fitting * sources[_i].pushes; push++) {
+            void *reply = NULL;
+            if (redisGetReply(crowd[i], &reply) != REDIS_OK) {
+                ck_abort_msg("receiver %d, push %d: %s", i, push, crowd[i]->errstr);
+            }
+            freeReplyObject(reply);
+        }
+    }
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    crowd_free(crowd, CLIENTS);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(a_burst_that_does_not_fit_disconnects_its_receivers) {
+    struct server server = cache_start(sources[_i].options);
+    redisContext *client = server_connect(&server);
+    redisContext *crowd[CLIENTS];
+    listeners_connect(&server, crowd, sources[_i].listen);
+    script_repeat(client, sources[_i].statement, 8 * sources[_i].fitting);
+    expect_info(client, "connected_clients", 1);
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    crowd_free(crowd, CLIENTS);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(too_many_changes_for_bcast_invalidate_everything) {
+    struct server server = cache_start(_i == 0 ? "--workers 1 " LRU : "--workers 4 " LRU);
+    redisContext *client = server_connect(&server);
+    redisContext *tracker = server_connect(&server);
+    redisContext *reader = server_connect(&server);
+    char command[96];
+    snprintf(command, sizeof(command), "CLIENT TRACKING ON BCAST PREFIX kk REDIRECT %.20s",
+             client_ask(tracker, "CLIENT ID").bytes + 1);
+    (void)client_ask(tracker, "SUBSCRIBE __redis__:invalidate");
+    EXPECT(reader, "+OK", command);
+    script_repeat(client, CHANGE_LONG_KEY, 50000);
+    for (bool drops_all = false; !drops_all;) {
+        void *push = NULL;
+        ck_assert_int_eq(redisGetReply(tracker, &push), REDIS_OK);
+        drops_all = ((redisReply *)push)->element[2]->type == REDIS_REPLY_NIL;
+        freeReplyObject(push);
+    }
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    redisFree(reader);
+    redisFree(tracker);
+    redisFree(client);
     server_stop(&server);
 }
 END_TEST
@@ -406,17 +506,17 @@ static struct server confined_cache_start(const char *options, char root[UNIT_FO
 }
 
 static const struct flood bursts[] = {
-    {"--workers 2 " LRU, "SUBSCRIBE news", 100, "for i = 1, 2000 do " PUBLISH_4_KB " end", 1},
-    {"--workers 1", "SUBSCRIBE news", CROWD_MAX, "for i = 1, 200 do " PUBLISH_4_KB " end", 1},
+    {"--workers 2 " LRU, OWN_PATTERN, 100, "for i = 1, 2000 do " PUBLISH_4_KB " end", 1},
+    {"--workers 1", OWN_PATTERN, CROWD_MAX, "for i = 1, 200 do " PUBLISH_4_KB " end", 1},
     {"--workers 1 " LRU, "CLIENT TRACKING ON BCAST", 100,
      "for i = 1, 4000 do " CHANGE_LONG_KEY " end", 1},
 };
 
-START_TEST(the_pushes_of_one_script_stay_within_the_cgroup_limit) {
+START_TEST(the_pushes_of_one_script_stay_within_the_bound_in_a_cgroup) {
     char root[UNIT_FOLDER_BYTES];
     struct server server = confined_cache_start(bursts[_i].options, root);
     flood_run(&server, &bursts[_i]);
-    ck_assert_int_le(peak_bytes(&server), CGROUP_BYTES);
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
     server_stop(&server);
     mock_groups_remove(root);
 }
@@ -691,7 +791,7 @@ int main(void) {
         tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
         tcase_add_loop_test(tcase, writers_do_not_outrun_the_output_of_their_pushes, 0,
                             UNIT_COUNT(floods));
-        tcase_add_loop_test(tcase, the_pushes_of_one_script_stay_within_the_cgroup_limit, 0,
+        tcase_add_loop_test(tcase, the_pushes_of_one_script_stay_within_the_bound_in_a_cgroup, 0,
                             UNIT_COUNT(bursts));
         tcase_add_test(tcase, unread_replies_of_several_workers_stay_within_the_cgroup_limit);
         tcase_add_loop_test(tcase,
@@ -699,6 +799,14 @@ int main(void) {
                             UNIT_COUNT(large_reads));
         tcase_add_loop_test(tcase, clients_that_read_their_large_replies_all_get_them, 0, 4);
         tcase_add_test(tcase, a_slow_reader_has_not_stalled);
+        suite_add_tcase(suite, tcase);
+        tcase = tcase_create("bursts");
+        tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
+        tcase_add_loop_test(tcase, all_receivers_get_a_burst_that_fits_once, 0,
+                            UNIT_COUNT(sources));
+        tcase_add_loop_test(tcase, a_burst_that_does_not_fit_disconnects_its_receivers, 0,
+                            UNIT_COUNT(sources));
+        tcase_add_loop_test(tcase, too_many_changes_for_bcast_invalidate_everything, 0, 2);
     }
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

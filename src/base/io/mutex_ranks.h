@@ -35,6 +35,7 @@
     ROW(LOG_CHECK,       "whether the check of the log at the start has ended")                    \
     ROW(LOADING,         "the progress of loading, or the workers' queue of log records")          \
     ROW(PUBLICATIONS,    "published messages that wait to go to other nodes")                      \
+    ROW(SHARED_PUSHES,   "the table of the blocks that the receivers of a burst share")            \
     ROW(LINK_ROWS,       "the rows of CLUSTER LINKS")                                              \
     ROW(CONNECTIVITY,    "the health of forwarding links, and their messages on the bus")          \
     ROW(FAILOVER,        "the state of the FAILOVER command")                                      \

@@ -6,6 +6,7 @@
 #include "core/commands/effect_codec.h"
 #include "core/forwarding/flight.h"
 #include "node/worker/blocking.h"
+#include "node/worker/connection/shared_pushes.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/notes.h"
@@ -300,6 +301,7 @@ static void let_pass(struct connection *connection) {
 
 bool gate_holds(struct worker *worker, struct connection *connection) {
     const struct node *node = worker->node;
+    shared_pushes_end_run(connection);
     if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0)) {
         return quorum_gate_holds(worker, connection);
     }
@@ -363,7 +365,11 @@ void gate_deny_each(struct connection *connection, const struct reply *held, int
     for (struct reply_mark begin = {0}, next; begin.at < held->buffer.length; begin = next) {
         next = reply_skip(held, begin);
         char type = held->buffer.bytes[begin.at];
-        if (type == '-' || type == '>' || type == FLIGHT_REFUSAL_TYPE) {
+        struct reply run;
+        if (shared_pushes_expand(held, begin, &run)) {
+            gate_deny_each(connection, &run, error);
+            reply_free(&run);
+        } else if (type == '-' || type == '>' || type == FLIGHT_REFUSAL_TYPE) {
             reply_append_part(&connection->reply, held, begin, next);
         } else {
             deny(connection, error);

@@ -10,6 +10,7 @@
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/listeners.h"
 #include "node/worker/connection/overflow.h"
+#include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/databases.h"
 #include "node/worker/hot/hot_keys.h"
@@ -190,6 +191,7 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
 }
 
 void housekeeping_tick(struct worker *worker) {
+    shared_pushes_settle(worker);
     worker_publish_memory(worker);
     if (!worker->cron_is_due) {
         if (UNLIKELY(client_eviction_is_due(worker))) {

@@ -290,6 +290,9 @@ struct worker {
     atomic_uint_least64_t client_read_bytes_seen;
     atomic_uint_least64_t client_written_bytes_seen;
     struct listeners *listeners; /* worker 0 only: what it accepts from */
+
+    struct shared_blocks *shared_blocks; /* the same for all workers: connection/shared_pushes.h */
+    atomic_uint_least64_t settled_bytes; /* a decaying peak of the memory outside those blocks */
 };
 
 struct worker *worker_new(struct node *node, uint32_t index);

@@ -5,6 +5,7 @@
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/shared_pushes.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/feature_admission.h"
 #include "node/worker/hot/hot_keys.h"
@@ -119,6 +120,7 @@ struct worker *worker_new(struct node *node, uint32_t index) {
     }
     worker->pubsub = pubsub_new(worker);
     worker->notices = notices_new();
+    shared_pushes_join(worker);
     worker_configure(worker);
     worker_read_clock(worker);
     store_tick(worker_store(worker), worker->now_ms);
@@ -183,6 +185,7 @@ void worker_free(struct worker *worker) {
     loop_timer_stop(worker->loop, &worker->deadline_timer);
     pubsub_free(worker->pubsub);
     notices_free(worker->notices);
+    shared_pushes_leave(worker);
     while (worker->spare_inputs_count > 0) {
         memory_free(worker->spare_inputs[--worker->spare_inputs_count]);
     }

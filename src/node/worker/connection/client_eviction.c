@@ -37,18 +37,7 @@ bool client_gets_pushes(const struct connection *connection) {
            (tracker != NULL && ((tracker->modes & TRACKER_BCAST) != 0 || tracker->is_target));
 }
 
-struct victim {
-    struct connection *connection;
-    size_t bytes;
-};
-
-/* The largest connections that may go, largest first. */
-struct victims {
-    struct victim items[CLIENT_EVICTIONS_MAX];
-    uint32_t count;
-};
-
-static void victims_offer(struct victims *victims, const struct victim *offered) {
+void victims_offer(struct victims *victims, const struct victim *offered) {
     struct victim *items = victims->items;
     bool is_full = victims->count == CLIENT_EVICTIONS_MAX;
     if (is_full && items[victims->count - 1].bytes >= offered->bytes) {
@@ -144,6 +133,11 @@ void client_evict(struct connection *connection) {
     }
 }
 
+void victim_evict(const struct victim *victim) {
+    client_evict(victim->connection);
+    connection_drop_output(victim->connection);
+}
+
 /* Returns the limit on the memory of all clients, or 0 if there is none. The limit is
  * maxmemory-clients, but at most CLIENT_EMERGENCY_BYTES while less than that is available. */
 static uint64_t current_limit(const struct node *node) {
@@ -164,12 +158,13 @@ static void schedule(struct worker *worker, uint64_t limit) {
     worker->clients_due_bytes = memory_thread_bytes(&worker->memory) + worker->clients_step_bytes;
 }
 
-/* Closes the worker's largest connections while all clients together exceed the limit. */
-static void enforce(struct worker *worker, uint64_t limit) {
+/* Closes the worker's largest connections while all clients together exceed the limit. Returns
+ * whether it has closed any. */
+static bool enforce(struct worker *worker, uint64_t limit) {
     worker->pushed_bytes = 0;
     if (limit == 0) {
         publish(worker, 0, 0);
-        return;
+        return false;
     }
     struct victims victims = {.count = 0};
     const size_t reply_weight = headroom_has_pages(CRITICAL_BYTES) ? 1 : limit / CRITICAL_BYTES;
@@ -180,22 +175,30 @@ static void enforce(struct worker *worker, uint64_t limit) {
         const struct victim *largest = &victims.items[i];
         publish(worker, sum, largest->bytes);
         if (!is_my_turn(worker, limit, is_emergency)) {
-            return;
+            return i > 0;
         }
-        client_evict(largest->connection);
-        connection_drop_output(largest->connection);
+        victim_evict(largest);
         sum -= largest->bytes;
     }
     publish(worker, sum, 0); /* What else there is, the next period measures. */
+    return victims.count > 0;
 }
 
 bool client_eviction_is_urgent(struct worker *worker) {
     return client_eviction_is_due(worker) && !headroom_fits(CLIENT_EMERGENCY_BYTES);
 }
 
+/* Under a stop, the receivers of all workers share the memory that one worker has counted. Shared
+ * pushes are freed only with their last receiver, so each round is measured again. */
 void client_eviction_check_pushes(struct worker *worker) {
-    enforce(worker, current_limit(worker->node));
-    overflow_check_pushes(worker);
+    const struct node *node = worker->node;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (i == worker->index || node_is_stopped(node)) {
+            while (enforce(node->workers[i], current_limit(node))) {
+            }
+            overflow_check_pushes(node->workers[i]);
+        }
+    }
 }
 
 void client_eviction_step(struct worker *worker) {

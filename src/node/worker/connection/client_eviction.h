@@ -28,6 +28,23 @@ void client_eviction_step(struct worker *worker);
 /* Closes the connection, logs it and counts it as evicted. At home. */
 void client_evict(struct connection *connection);
 
+struct victim {
+    struct connection *connection;
+    size_t bytes;
+    bool has_stalled; /* overflow.h */
+};
+
+/* The largest connections that may be closed, the largest first. */
+struct victims {
+    struct victim items[CLIENT_EVICTIONS_MAX];
+    uint32_t count;
+};
+
+/* Inserts the victim, unless the list is full of larger ones. */
+void victims_offer(struct victims *victims, const struct victim *offered);
+/* As client_evict(), and frees the output at once if possible. */
+void victim_evict(const struct victim *victim);
+
 /* Whether the worker has allocated enough since the last step for an early one. Freed memory also
  * calls for a step while other workers compare their requests with one of this worker. */
 static inline bool client_eviction_is_due(struct worker *worker) {
@@ -60,23 +77,13 @@ static inline void client_eviction_note_arrival(const struct connection *connect
 /* The slow half of client_eviction_note_pushes(). */
 void client_eviction_check_pushes(struct worker *worker);
 
-/* Counts bytes that were pushed to the worker's connections, and applies the limits once they add
- * up. One script can push any amount, also on the thread of another worker, whose allocations this
+/* Counts memory that pushes to the worker's connections have taken, and applies the limits once it
+ * adds up. One script can push any amount, also on the thread of another worker, whose allocations this
  * worker does not see. Any of the worker's connections may be closed. */
 static inline void client_eviction_note_pushes(struct worker *worker, size_t bytes) {
     worker->pushed_bytes += bytes;
     if (UNLIKELY(worker->pushed_bytes > (size_t)worker->clients_step_bytes)) {
         client_eviction_check_pushes(worker);
-    }
-}
-
-/* Counts the copy if a push has made the buffer grow from `old_capacity`. In a burst, the buffers
- * of all receivers grow at the same message, so the limits must also apply between two
- * receivers. */
-static inline void client_eviction_note_growth(struct worker *worker, const struct buffer *buffer,
-                                               size_t old_capacity) {
-    if (UNLIKELY(buffer->capacity != old_capacity)) {
-        client_eviction_note_pushes(worker, old_capacity);
     }
 }
 

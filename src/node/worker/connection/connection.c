@@ -220,7 +220,7 @@ size_t connection_memory_bytes(const struct connection *connection) {
                    reply_memory_bytes(&connection->deferred) +
                    reply_memory_bytes(&connection->reply) + connection_pieces_memory(connection) +
                    connection->parser.arguments.capacity * sizeof(struct span) +
-                   quorum_gate_bytes(connection) + pubsub_memory_bytes(connection) +
+                   quorum_gate_memory_bytes(connection) + pubsub_memory_bytes(connection) +
                    tls_transport_ahead_bytes(&connection->transport);
     bytes += connection->remote.arriving_bytes + connection->remote.operation_bytes;
     if (connection->requests != NULL && connection->requests->extension_total != NULL) {

@@ -206,6 +206,14 @@ struct replica_words {
     char own_nonce[33];
 };
 
+/* The state of shared_pushes.h. It belongs to the home worker. */
+struct push_run {
+    struct reply *reply; /* that has the run; NULL: there is none */
+    struct reply_mark begin;
+    size_t end_bytes; /* reply_bytes() after the run's last push */
+    size_t capacity;  /* of the reply before the current push */
+};
+
 struct connection {
     /* What travels: the first cache lines, which a worker that runs its requests touches. */
     struct mailbox_node mail;     /* for travelling */
@@ -286,10 +294,11 @@ struct connection {
     size_t sent_text;     /* of its buffer */
     uint32_t sent_blocks; /* of its blocks */
     size_t sent_of_block;
-    uint64_t gate;           /* log position that the output waits for: gate.h */
-    size_t passed_bytes;     /* of the output: the gate let them pass, but the socket was full */
-    struct reply deferred;   /* pushes that arrived while it was busy */
-    struct blocked *blocked; /* its last request waits for others: blocking.h; or NULL */
+    uint64_t gate;       /* log position that the output waits for: gate.h */
+    size_t passed_bytes; /* of the output: the gate let them pass, but the socket was full */
+    struct push_run push_run;
+    struct reply deferred;       /* pushes that arrived while it was busy */
+    struct blocked *blocked;     /* its last request waits for others: blocking.h; or NULL */
     struct long_read *long_read; /* what `blocked` waits for, or NULL: long_reads.h */
     int64_t soft_limit_since_ms; /* output above the soft limit since; 0: it is not */
 

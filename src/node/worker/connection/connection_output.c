@@ -8,6 +8,7 @@
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/overload.h"
 #include "node/worker/pubsub/pubsub.h"
@@ -370,6 +371,7 @@ void connection_take_deferred(struct connection *connection) {
         connection->flags |= CONNECTION_FOLLOWS;
         reply_append(&connection->reply, &connection->deferred);
         reply_free(&connection->deferred);
+        shared_pushes_end_run(connection);
         if (UNLIKELY(is_marked)) {
             quorum_gate_mark(connection->home, connection, true);
         }
@@ -489,6 +491,7 @@ void connection_close_over_output(struct connection *connection) {
 
 void connection_drop_output(struct connection *connection) {
     ASSERT(connection->closes);
+    reply_free(&connection->deferred);
     if (is_busy(connection) || connection_state(connection) != CONNECTION_IDLE ||
         connection->quorum != NULL || connection->face == FACE_TUNNEL) {
         return;

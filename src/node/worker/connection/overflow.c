@@ -1,18 +1,22 @@
 #include "node/worker/connection/overflow.h"
 
-#include "base/compare.h"
 #include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/slots/removal.h"
-
-#include <stdlib.h>
 
 /* Replaces OVERFLOW_STALL_MS while clients stall one after another. Each of them would otherwise
  * delay the next large reply that long (large_replies.h). */
 #define REPEATED_STALL_MS 500
 /* The first reactions begin at this fraction of the allowance. */
 #define URGENT_PART 4
+/* The pushes of a burst may exceed the limit by this multiple of the allowance. */
+#define BURST_ALLOWANCES 2
+/* A round of disconnections during a burst covers this fraction of the receivers' memory. */
+#define BURST_ROUND_PART 4
+/* Each period, the peak in worker.settled_bytes falls by this fraction. */
+#define SETTLED_DECAY_PART 8
 /* While each worker's clients have less, their growth needs no measurement of its own. */
 #define LARGE_BUFFERS_BYTES ((size_t)1024 * 1024)
 /* Of a held client. The parser moves all buffered input once for each large value in it. */
@@ -29,6 +33,21 @@ uint64_t overflow_allowance(const struct node *node) {
     return node->store_options->maxmemory == 0
                ? UINT64_MAX
                : limit_of(node) / OVERFLOW_ALLOWANCE_PART + OVERFLOW_ALLOWANCE_BYTES;
+}
+
+/* Deleted keys cause pushes at once, but their pages stay resident for a while. */
+uint64_t overflow_burst_bytes_max(const struct node *node) {
+    if (node->store_options->maxmemory == 0) {
+        return UINT64_MAX;
+    }
+    uint64_t used_bytes = node_heap_bytes(node);
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        const uint64_t settled_bytes = atomic_load(&node->workers[i]->settled_bytes);
+        used_bytes = settled_bytes > used_bytes ? settled_bytes : used_bytes;
+    }
+    const uint64_t allowance = overflow_allowance(node);
+    const uint64_t end_bytes = limit_of(node) + BURST_ALLOWANCES * allowance;
+    return used_bytes + allowance < end_bytes ? end_bytes - used_bytes : allowance;
 }
 
 /* Returns the counted memory, plus the replies that compression keeps from being counted. */
@@ -171,12 +190,6 @@ enum fault {
     FAULT_SENDING, /* it is in the middle of a large request or transaction */
 };
 
-struct suspect {
-    struct connection *connection;
-    size_t bytes;
-    enum fault fault;
-};
-
 /* Whether the client, for which the server waits, has neither read nor sent for too long. */
 static bool has_stalled(const struct connection *connection) {
     const struct worker *home = connection->home;
@@ -211,13 +224,6 @@ static enum fault fault_of(const struct connection *connection, size_t bytes,
     return is_large && is_sending && means == REMOVAL_IMPOSSIBLE ? FAULT_SENDING : FAULT_NONE;
 }
 
-/* Orders suspects by descending size. */
-static int compare_suspects(const void *one, const void *other) {
-    const size_t one_bytes = ((const struct suspect *)one)->bytes;
-    const size_t other_bytes = ((const struct suspect *)other)->bytes;
-    return COMPARE(other_bytes, one_bytes);
-}
-
 /* Whether another worker receives a request of more than `bytes`. The lower index wins a tie. */
 static bool is_surpassed(const struct worker *worker, size_t bytes) {
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
@@ -229,61 +235,66 @@ static bool is_surpassed(const struct worker *worker, size_t bytes) {
     return false;
 }
 
-/* Fills `suspects`, which has space for all connections of the worker, with the largest first.
- * Leaves out the node's largest request, so that a single one can have any size. Returns their
- * number. */
-static size_t find_suspects(struct worker *worker, enum removal_means means,
-                            struct suspect *suspects) {
-    size_t count = 0;
-    struct suspect spared = {.connection = NULL};
+/* Offers the worker's connections that have a fault, and returns their memory. Leaves out the
+ * node's largest request, so that a single one can have any size. */
+static uint64_t find_suspects(struct worker *worker, enum removal_means means,
+                              struct victims *suspects) {
+    uint64_t sum = 0;
+    struct victim spared = {.connection = NULL};
     LIST_FOR_EACH(link, &worker->connections) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
         if (!is_subject(connection)) {
             continue;
         }
         const size_t bytes = connection_memory_bytes(connection);
-        struct suspect suspect = {connection, bytes, fault_of(connection, bytes, means)};
-        if (suspect.fault == FAULT_SENDING && bytes > spared.bytes) {
-            const struct suspect smaller = spared;
+        const enum fault fault = fault_of(connection, bytes, means);
+        struct victim suspect = {connection, bytes, .has_stalled = fault == FAULT_STALLED};
+        if (fault == FAULT_SENDING && bytes > spared.bytes) {
+            const struct victim smaller = spared;
             spared = suspect;
             suspect = smaller;
         }
-        if (suspect.fault != FAULT_NONE) {
-            suspects[count++] = suspect;
+        if (fault != FAULT_NONE && suspect.connection != NULL) {
+            victims_offer(suspects, &suspect);
+            sum += suspect.bytes;
         }
     }
     if (spared.connection != NULL && is_surpassed(worker, spared.bytes)) {
-        suspects[count++] = spared;
+        victims_offer(suspects, &spared);
+        sum += spared.bytes;
         spared.bytes = 0;
     }
     atomic_store(&worker->spared_bytes, spared.bytes);
-    qsort(suspects, count, sizeof(*suspects), compare_suspects);
-    return count;
+    return sum;
 }
 
 /* Disconnects clients that take `bytes` together. The overflow may have another cause, such as one
  * large reply, so clients that have not stalled keep the worker's share of half the allowance. */
 static void disconnect(struct worker *worker, enum removal_means means, uint64_t bytes) {
     const uint64_t kept_bytes = overflow_allowance(worker->node) / 2 / worker->node->worker_count;
-    struct suspect *suspects = memory_alloc(worker->connections_count * sizeof(*suspects));
-    const size_t count = find_suspects(worker, means, suspects);
-    uint64_t left_bytes = 0;
-    for (size_t i = 0; i < count; i++) {
-        left_bytes += suspects[i].bytes;
-    }
+    struct victims suspects = {.count = 0};
+    const uint64_t sum = find_suspects(worker, means, &suspects);
     uint64_t freed_bytes = 0;
-    for (size_t i = 0; i < count && freed_bytes < bytes; i++) {
-        if (suspects[i].fault == FAULT_STALLED || left_bytes > kept_bytes) {
-            if (suspects[i].fault == FAULT_STALLED) {
-                atomic_store(&worker->node->counters.last_stall_ms, worker->steady_ms);
-            }
-            client_evict(suspects[i].connection);
-            connection_drop_output(suspects[i].connection);
-            freed_bytes += suspects[i].bytes;
-            left_bytes -= suspects[i].bytes;
+    for (uint32_t i = 0; i < suspects.count && freed_bytes < bytes; i++) {
+        const struct victim *suspect = &suspects.items[i];
+        if (suspect->has_stalled) {
+            atomic_store(&worker->node->counters.last_stall_ms, worker->steady_ms);
+        }
+        if (suspect->has_stalled || sum - freed_bytes > kept_bytes) {
+            victim_evict(suspect);
+            freed_bytes += suspect->bytes;
         }
     }
-    memory_free(suspects);
+}
+
+/* Renews worker.settled_bytes, and lets it decay if a period has passed. */
+static void note_settled(struct worker *worker, bool decays) {
+    const uint64_t counted_bytes = node_counted_memory(worker->node);
+    const uint64_t burst_bytes = shared_pushes_bytes(worker);
+    const uint64_t bytes = counted_bytes > burst_bytes ? counted_bytes - burst_bytes : 0;
+    uint64_t peak_bytes = atomic_load(&worker->settled_bytes);
+    peak_bytes -= decays ? peak_bytes / SETTLED_DECAY_PART : 0;
+    atomic_store(&worker->settled_bytes, bytes > peak_bytes ? bytes : peak_bytes);
 }
 
 /* Renews worker.has_large_buffers. */
@@ -327,6 +338,7 @@ void overflow_review(struct worker *worker, bool has_grown) {
         atomic_store(&worker->spared_bytes, 0);
         return;
     }
+    note_settled(worker, !has_grown);
     if (has_grown || atomic_load(&worker->has_large_buffers)) {
         note_buffers(worker);
     }
@@ -347,12 +359,15 @@ void overflow_review(struct worker *worker, bool has_grown) {
     }
 }
 
-/* The growth since the last step of client eviction has not been measured yet. */
-void overflow_check_pushes(struct worker *worker) {
+/* ---- bursts of pushes ---- */
+
+/* Disconnects slow clients if the worker's growth since the last step of client eviction, which has
+ * not been measured yet, exceeds the allowance. */
+static void disconnect_slow(struct worker *worker) {
     const struct node *node = worker->node;
     const int64_t growth = memory_thread_bytes(&worker->memory) -
                            (worker->clients_due_bytes - worker->clients_step_bytes);
-    if (node->store_options->maxmemory == 0 || growth <= worker->clients_step_bytes) {
+    if (growth <= worker->clients_step_bytes) {
         return;
     }
     const enum removal_means means = removal_means_of(worker);
@@ -363,5 +378,57 @@ void overflow_check_pushes(struct worker *worker) {
         /* In a cache, any remainder would evict keys, whose events can refill the buffers. */
         disconnect(worker, means,
                    bytes - (means == REMOVAL_BY_EVICTING ? limit_of(node) : bytes_max));
+    }
+}
+
+/* Whether the pushes of the connection, which is at home, can be part of a burst. */
+static bool is_receiver(const struct connection *connection) {
+    return is_subject(connection) &&
+           (client_gets_pushes(connection) || connection->push_run.reply != NULL);
+}
+
+/* Whether the burst exceeds its limit, if the other workers have as many receivers as this one. */
+static bool burst_is_too_large(const struct worker *worker) {
+    uint64_t own_bytes = 0;
+    LIST_FOR_EACH(link, &worker->connections) {
+        const struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        own_bytes += is_receiver(connection) ? shared_pushes_own_bytes(connection) : 0;
+    }
+    return shared_pushes_bytes(worker) + own_bytes * worker->node->worker_count >
+           overflow_burst_bytes_max(worker->node);
+}
+
+/* Disconnects some of the worker's largest receivers. Returns false if it has no large one. */
+static bool disconnect_receivers(struct worker *worker) {
+    struct victims receivers = {.count = 0};
+    uint64_t sum = 0;
+    LIST_FOR_EACH(link, &worker->connections) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        const size_t bytes = is_receiver(connection) ? connection_memory_bytes(connection) : 0;
+        if (bytes != 0 &&
+            connection_output_bytes(connection) + reply_bytes(&connection->deferred) >=
+                CONNECTION_OUTPUT_CHECK_BYTES) {
+            victims_offer(&receivers, &(struct victim){connection, .bytes = bytes});
+            sum += bytes;
+        }
+    }
+    uint64_t freed_bytes = 0;
+    for (uint32_t i = 0; i < receivers.count && freed_bytes <= sum / BURST_ROUND_PART; i++) {
+        victim_evict(&receivers.items[i]);
+        freed_bytes += receivers.items[i].bytes;
+    }
+    return receivers.count > 0;
+}
+
+/* Shared pushes are freed only with their last receiver, so each round is measured again. */
+void overflow_check_pushes(struct worker *worker) {
+    if (worker->node->store_options->maxmemory == 0) {
+        return;
+    }
+    disconnect_slow(worker);
+    if (burst_is_too_large(worker)) {
+        do {
+            shared_pushes_sweep(worker);
+        } while (burst_is_too_large(worker) && disconnect_receivers(worker));
     }
 }

@@ -13,6 +13,8 @@
  *   the allowance, and    clients are disconnected, the largest first: those that have stalled,
  *   no key to evict       those that fall behind their pushes, and those that send a large request
  *                         while the node receives a larger one
+ *   twice the allowance   during a burst of pushes, the largest receivers are disconnected, even if
+ *                         they read; they share the burst as far as possible (shared_pushes.h)
  *
  * A client may send a whole pipeline before it reads. Its input is buffered while it is held. If no
  * more fits, the hold is lifted for one client per worker, the sender, and the others wait for
@@ -41,6 +43,10 @@
 
 /* Returns the tolerated overflow in bytes, or UINT64_MAX without maxmemory. Any thread. */
 uint64_t overflow_allowance(const struct node *node);
+/* Returns how much memory a burst of pushes may take, or UINT64_MAX without maxmemory. That is what
+ * the counted memory leaves of the limit plus twice the allowance, and at least one allowance. Any
+ * thread. */
+uint64_t overflow_burst_bytes_max(const struct node *node);
 /* Returns the counted part of the overflow that exceeds a quarter of the allowance. Any thread. */
 uint64_t overflow_urgent_bytes(const struct node *node);
 /* Whether the overflow exceeds the allowance, including what the workers have allocated since the
@@ -54,7 +60,8 @@ bool overflow_applies_to(const struct connection *connection);
 void overflow_review(struct worker *worker, bool has_grown);
 /* The same for a burst of pushes within one tick, from a script, a transaction or another worker's
  * backlog. No key is evicted meanwhile, so slow clients are disconnected at twice the allowance
- * even in a cache. May be called inside a command, and for another worker under a stop. */
+ * even in a cache. No socket is written either, so any receiver may be disconnected above
+ * overflow_burst_bytes_max(). May be called inside a command, and for another worker under a stop. */
 void overflow_check_pushes(struct worker *worker);
 
 /* Sets worker.hold_cause for a request that waits for memory, and arranges its next try. */

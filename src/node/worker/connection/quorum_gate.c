@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "node/worker/cluster.h"
+#include "node/worker/connection/shared_pushes.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/read_leases.h"
@@ -333,6 +334,26 @@ void quorum_gate_mark(const struct worker *worker, struct connection *connection
     connection->flags &= ~of_one;
 }
 
+bool quorum_gate_unmark_pushes(struct connection *connection, struct reply_mark begin) {
+    if ((connection->flags & CONNECTION_QUORUM) == 0) {
+        return true;
+    }
+    struct quorum_gate *gate = connection->quorum;
+    uint32_t count = gate->marks_count;
+    uint64_t position = 0;
+    for (; count > 0 && gate->marks[count - 1].end.at > begin.at; count--) {
+        const struct held_reply *mark = &gate->marks[count - 1];
+        if (!mark->is_push) {
+            return false;
+        }
+        position = mark->position > position ? mark->position : position;
+    }
+    ASSERT(gate->passed.at <= begin.at);
+    gate->marks_count = count;
+    gate_raise(connection, position);
+    return true;
+}
+
 /* The connection entered the gate in the middle of the reply of EXEC. Ends the
  * earlier output at `begin`, where that reply starts. Later writes of EXEC wait for the quorum. */
 static void split_earlier_output(struct connection *connection, struct reply_mark begin) {
@@ -579,7 +600,11 @@ static void drop_messages(struct connection *connection, const struct reply *pus
                           struct reply_mark begin, struct reply_mark end) {
     for (struct reply_mark next; begin.at < end.at; begin = next) {
         next = reply_skip(pushes, begin);
-        if (is_message(pushes, begin.at)) {
+        struct reply run;
+        if (shared_pushes_expand(pushes, begin, &run)) {
+            drop_messages(connection, &run, (struct reply_mark){0}, reply_mark_here(&run));
+            reply_free(&run);
+        } else if (is_message(pushes, begin.at)) {
             atomic_fetch_add(&connection->home->node->counters.quorum_messages_lost, 1);
             atomic_fetch_add(&connection->home->node->counters.dropped_messages, 1);
         } else {
@@ -771,6 +796,17 @@ struct wait_span quorum_gate_current_wait(const struct connection *connection) {
 
 bool quorum_gate_is_full(const struct connection *connection) {
     return connection->quorum != NULL && connection->quorum->held_count >= QUORUM_GATE_REPLIES_MAX;
+}
+
+size_t quorum_gate_memory_bytes(const struct connection *connection) {
+    size_t bytes = quorum_gate_bytes(connection);
+    if (connection->quorum != NULL) {
+        LIST_FOR_EACH(link, &connection->quorum->outputs) {
+            const struct reply *reply = &LIST_ENTRY(link, struct held_output, link)->reply;
+            bytes = bytes - reply_bytes(reply) + reply_memory_bytes(reply);
+        }
+    }
+    return bytes;
 }
 
 size_t quorum_gate_bytes(const struct connection *connection) {

@@ -2,7 +2,7 @@
 
 #include "base/io/clock.h"
 #include "core/execute/secrets.h"
-#include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/shared_pushes.h"
 #include "node/worker/pubsub/notices.h"
 
 /* ---- telling ---- */
@@ -82,25 +82,20 @@ void monitor_feed_at_front(const struct connection *connection, uint32_t databas
 }
 
 void monitor_deliver(struct worker *worker, struct span line) {
-    size_t bytes = 0;
     LIST_FOR_EACH(link, &worker->monitors) {
         struct connection *connection = LIST_ENTRY(link, struct connection, monitor_link);
         if (connection->is_mute || !connection_takes_pushes(connection)) {
             continue;
         }
-        struct buffer *buffer = &connection_push_reply(connection)->buffer;
-        const size_t capacity = buffer->capacity;
+        struct buffer *buffer = &shared_pushes_begin(connection)->buffer;
         if (connection->face == FACE_TUNNEL) {
             buffer_append_string(buffer, TUNNEL_RAN);
         }
         buffer_append_byte(buffer, '+');
         buffer_append_span(buffer, line);
         buffer_append(buffer, "\r\n", 2);
-        connection_pushed(connection);
-        client_eviction_note_growth(worker, buffer, capacity);
-        bytes += line.length;
+        shared_pushes_end(connection);
     }
-    client_eviction_note_pushes(worker, bytes);
 }
 
 void monitor_close_all(struct worker *worker) {

@@ -4,12 +4,19 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "node/worker/connection/overflow.h"
+#include "node/worker/connection/shared_pushes.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/tracking/broadcast.h"
 #include "node/worker/tracking/invalidation.h"
 #include "node/worker/worker.h"
+
+/* A post is closed at this size. The target can then free a burst in parts as it delivers it. */
+#define POST_BYTES ((size_t)32 * 1024)
+/* Posts may fill this much of the limit on a burst. Their delivery needs the rest. */
+#define BURST_PERCENT 70
 
 /* In the buffer: this, then the channel, then the text. */
 struct notice_header {
@@ -21,10 +28,13 @@ struct notice_header {
 struct notices_post {
     struct mailbox_node mail;
     struct buffer bytes;
+    struct block *block;       /* replaces `bytes` in a closed post; other targets may share it */
+    struct notices_post *next; /* of a chain, which begins with the newest post until it is sent */
 };
 
 struct notices {
     struct notices_post *posts[KEYSPACE_STORES_MAX]; /* by target; NULL: nothing to tell */
+    bool has_closed;                                 /* some of them are closed */
     /* What other workers write, who tell this one. */
     struct mailbox arrivals;
     atomic_size_t arriving_bytes; /* collected for it, not arrived */
@@ -38,9 +48,12 @@ struct notices *notices_new(void) {
     return notices;
 }
 
+/* Frees a chain of posts. */
 static void post_free(struct notices_post *post) {
-    if (post != NULL) {
+    for (struct notices_post *next; post != NULL; post = next) {
+        next = post->next;
         buffer_free(&post->bytes);
+        block_release(post->block);
         memory_free(post);
     }
 }
@@ -59,8 +72,10 @@ void notices_free(struct notices *notices) {
 
 /* Delivers the notices of a post, and frees it. */
 static void arrived(struct worker *worker, struct notices_post *arrival) {
-    const char *at = arrival->bytes.bytes;
-    const char *end = at + arrival->bytes.length;
+    const struct span bytes =
+        arrival->block != NULL ? block_span(arrival->block) : buffer_span(&arrival->bytes);
+    const char *at = bytes.bytes;
+    const char *end = at + bytes.length;
     while (at != end) {
         struct notice_header header;
         memcpy(&header, at, sizeof(header));
@@ -93,9 +108,8 @@ static void arrived(struct worker *worker, struct notices_post *arrival) {
             break;
         }
     }
-    const size_t bytes = arrival->bytes.length;
     post_free(arrival); /* First, or the buffer would briefly count toward maxmemory. */
-    atomic_fetch_sub(&worker->notices->arriving_bytes, bytes);
+    atomic_fetch_sub(&worker->notices->arriving_bytes, bytes.length);
     notices_settle_losses(worker);
 }
 
@@ -134,6 +148,22 @@ static bool may_send(struct notices *target, size_t bytes) {
     return false;
 }
 
+/* Moves the notices of a full post into a block, which equal posts for other targets share. */
+static void post_close(struct worker *worker, struct notices_post *post) {
+    post->block = shared_pushes_block(worker, buffer_span(&post->bytes));
+    worker->notices->has_closed = true;
+    if (post->block != NULL) {
+        buffer_free(&post->bytes);
+    }
+}
+
+/* Whether the notices of a running command may be delivered before it ends. The other kinds can be
+ * added during a delivery, which must not be entered again. */
+static bool may_exchange(const struct node *node, enum notice kind) {
+    return (kind == NOTICE_MESSAGE || kind == NOTICE_MONITOR_LINE || kind == NOTICE_BROADCAST) &&
+           node->store_options->maxmemory != 0 && node_is_stopped(node);
+}
+
 void notices_add(struct worker *worker, uint64_t targets, enum notice kind, struct span channel,
                  struct span text) {
     struct notice_header header = {
@@ -141,33 +171,57 @@ void notices_add(struct worker *worker, uint64_t targets, enum notice kind, stru
         .channel_length = channel.length,
         .text_length = text.length,
     };
+    struct notices *own = worker->notices;
+    const bool is_full =
+        own->has_closed &&
+        shared_pushes_bytes(worker) > overflow_burst_bytes_max(worker->node) / 100 * BURST_PERCENT;
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
         if ((targets >> i & 1) == 0 || i == worker->index) {
             continue;
         }
         struct notices *target = worker->node->workers[i]->notices;
-        if (!may_send(target, sizeof(header) + channel.length + text.length)) {
+        if (is_full || !may_send(target, sizeof(header) + channel.length + text.length)) {
             atomic_fetch_or(&target->lost, 1U << kind);
             if (kind == NOTICE_PUBLISH || kind == NOTICE_SPUBLISH) {
                 atomic_fetch_add(&worker->node->counters.dropped_messages, 1);
             }
             continue;
         }
-        struct notices_post *post = worker->notices->posts[i];
-        if (post == NULL) {
+        struct notices_post *post = own->posts[i];
+        if (post == NULL || post->block != NULL) {
             post = memory_alloc_zeroed(sizeof(*post));
-            worker->notices->posts[i] = post;
+            post->next = own->posts[i];
+            own->posts[i] = post;
         }
         buffer_append(&post->bytes, &header, sizeof(header));
         buffer_append_span(&post->bytes, channel);
         buffer_append_span(&post->bytes, text);
         worker->has_leaving = true;
+        if (UNLIKELY(post->bytes.length >= POST_BYTES)) {
+            post_close(worker, post);
+        }
+    }
+    if (UNLIKELY(own->has_closed) && may_exchange(worker->node, kind)) {
+        notices_exchange(worker->node);
     }
 }
 
+/* Reverses a chain of posts. */
+static struct notices_post *reverse(struct notices_post *post) {
+    struct notices_post *reversed = NULL;
+    for (struct notices_post *next; post != NULL; post = next) {
+        next = post->next;
+        post->next = reversed;
+        reversed = post;
+    }
+    return reversed;
+}
+
+/* A chain arrives as a whole, so that the runs of all its receivers end at the same pushes. */
 void notices_send(struct worker *worker) {
+    worker->notices->has_closed = false;
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
-        struct notices_post *post = worker->notices->posts[i];
+        struct notices_post *post = reverse(worker->notices->posts[i]);
         struct worker *target = worker->node->workers[i];
         worker->notices->posts[i] = NULL;
         if (post != NULL && mailbox_push(&target->notices->arrivals, &post->mail)) {
@@ -184,7 +238,11 @@ void notices_receive(struct worker *worker) {
     for (struct mailbox_node *node = mailbox_take_all(arrivals); node != NULL;) {
         struct notices_post *post = MAILBOX_ENTRY(node, struct notices_post, mail);
         node = node->next;
-        arrived(worker, post);
+        for (struct notices_post *next; post != NULL; post = next) {
+            next = post->next;
+            post->next = NULL;
+            arrived(worker, post);
+        }
     }
     gate_follow(worker);
 }

@@ -1,12 +1,14 @@
 /* Notices: what one worker tells another in passing: messages for its subscribers, lines for its
  * monitors, changed keys for its clients that cache.
  *
- * There is one post per target. It leaves before the worker releases its stores, or with the tick's
- * mail before any connection that travels. A worker takes in its notices whenever it locks a store.
- * So notices of one key, and of one connection, come in the order of their commands. Memory: one
- * buffer per target with anything to tell, freed by the target.
+ * Each target has its own posts. They leave before the worker releases its stores, or with the
+ * tick's mail before any connection that travels. A worker takes in its notices whenever it locks a
+ * store. So notices of one key, and of one connection, come in the order of their commands. The
+ * target frees the posts. Equal posts of a burst share their bytes (connection/shared_pushes.h).
+ * With maxmemory and under a stop, a burst is delivered while it is still growing.
  *
  * A worker that is slow to take its mail is told of no more than NOTICES_BYTES_MAX bytes at a time.
+ * With maxmemory, a burst is also limited by overflow_burst_bytes_max().
  * What is beyond that is lost, and all of its connections that would have been told of that kind
  * are closed, as those that read too slowly are: no receiver ever misses a line without knowing.
  * Clients that cache are told to drop everything instead. Lost messages of PUBLISH are only logged,

@@ -7,7 +7,7 @@
 #include "base/structures/table.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/note.h"
-#include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/shared_pushes.h"
 #include "node/worker/pubsub/field_events.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/slots/applying.h"
@@ -461,17 +461,12 @@ struct message {
     struct block *block; /* of the text, when it is to be shared and somebody gets it */
     unsigned deaf_faces; /* bits of enum client_face: such connections do not get it */
     bool has_forms;      /* it has been written into pubsub.forms */
-    size_t copied_bytes; /* the memory that it has taken in the subscribers' output */
 };
 
-static void write_text(struct reply *form, struct message *message) {
+/* Appends the message's text, by reference if it is large. */
+static void write_text(struct worker *worker, struct reply *form, struct message *message) {
     if (message->block == NULL && message->text.length >= PUBSUB_SHARED_BYTES_MIN) {
-        message->block = block_try_new(message->text.length);
-        if (message->block != NULL) {
-            memcpy(message->block->bytes, message->text.bytes, message->text.length);
-            message->block->length = message->text.length;
-            message->copied_bytes += message->text.length;
-        }
+        message->block = shared_pushes_block(worker, message->text);
     }
     if (message->block != NULL) {
         reply_bulk_block(form, message->block, 0, message->text.length);
@@ -480,7 +475,9 @@ static void write_text(struct reply *form, struct message *message) {
     }
 }
 
-static void write_form(struct reply *form, const struct topic *topic, struct message *message) {
+/* Writes the message as the subscribers of the topic get it. */
+static void write_form(struct worker *worker, struct reply *form, const struct topic *topic,
+                       struct message *message) {
     static const char *const words[PUBSUB_KINDS] = {"message", "pmessage", "smessage"};
     reply_clear(form);
     reply_push(form, topic->kind == PUBSUB_PATTERN ? 4 : 3);
@@ -489,9 +486,10 @@ static void write_form(struct reply *form, const struct topic *topic, struct mes
         reply_bulk(form, span_of(topic->name, topic->length));
     }
     reply_bulk(form, message->channel);
-    write_text(form, message);
+    write_text(worker, form, message);
 }
 
+/* Pushes the message to the topic's subscribers. Returns how many of them are clients. */
 static size_t push_to_topic(struct pubsub *pubsub, const struct topic *topic,
                             struct message *message) {
     bool is_written[2] = {false, false};
@@ -502,18 +500,15 @@ static size_t push_to_topic(struct pubsub *pubsub, const struct topic *topic,
             (message->deaf_faces >> connection->face & 1) != 0) {
             continue;
         }
-        struct reply *reply = connection_push_reply(connection);
+        struct reply *reply = shared_pushes_begin(connection);
         int i = connection->face == FACE_TUNNEL ? 1 : reply->protocol - 2;
         if (!is_written[i]) {
             is_written[i] = true;
             message->has_forms = true;
-            write_form(&pubsub->forms[i], topic, message);
+            write_form(pubsub->worker, &pubsub->forms[i], topic, message);
         }
-        const size_t capacity = reply->buffer.capacity;
         reply_append(reply, &pubsub->forms[i]);
-        message->copied_bytes += pubsub->forms[i].buffer.length;
-        connection_pushed(connection);
-        client_eviction_note_growth(pubsub->worker, &reply->buffer, capacity);
+        shared_pushes_end(connection);
     }
     return topic->clients_count;
 }
@@ -528,10 +523,8 @@ static void release_forms(struct pubsub *pubsub) {
     }
 }
 
-/* Pushes a message to the subscribers of these topics, which are the worker's. Returns how many got
- * it. */
-static size_t deliver(struct worker *worker, struct pubsub *pubsub, enum pubsub_kind kind,
-                      struct message message) {
+/* Pushes a message to the subscribers of these topics. Returns how many got it. */
+static size_t deliver(struct pubsub *pubsub, enum pubsub_kind kind, struct message message) {
     const struct span channel = message.channel;
     size_t receivers = 0;
     const struct topic *topic = topic_find(pubsub, kind, channel);
@@ -549,7 +542,6 @@ static size_t deliver(struct worker *worker, struct pubsub *pubsub, enum pubsub_
     if (message.has_forms) {
         release_forms(pubsub);
         block_release(message.block);
-        client_eviction_note_pushes(worker, message.copied_bytes);
     }
     return receivers;
 }
@@ -558,21 +550,21 @@ void pubsub_deliver_sentinel(struct worker *worker, bool is_tls, struct span cha
                              struct span text) {
     struct pubsub *pubsub = worker->pubsub->sentinels[is_tls];
     if (pubsub != NULL) {
-        deliver(worker, pubsub, PUBSUB_CHANNEL, (struct message){.channel = channel, .text = text});
+        deliver(pubsub, PUBSUB_CHANNEL, (struct message){.channel = channel, .text = text});
     }
 }
 
 size_t pubsub_deliver(struct worker *worker, enum pubsub_kind kind, struct span channel,
                       struct span text) {
     return deliver(
-        worker, worker->pubsub, kind,
+        worker->pubsub, kind,
         (struct message){.channel = channel, .text = text, .deaf_faces = 1U << FACE_TUNNEL});
 }
 
 void pubsub_deliver_event(struct worker *worker, struct span channel, struct span text,
                           bool is_logged) {
     const unsigned deaf_faces = is_logged ? 1U << FACE_TUNNEL | 1U << FACE_STANDALONE : 0;
-    deliver(worker, worker->pubsub, PUBSUB_CHANNEL,
+    deliver(worker->pubsub, PUBSUB_CHANNEL,
             (struct message){.channel = channel, .text = text, .deaf_faces = deaf_faces});
 }
 

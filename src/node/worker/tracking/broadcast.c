@@ -2,10 +2,16 @@
 
 #include "base/compare.h"
 #include "core/access/permit.h"
+#include "node/worker/connection/overflow.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/tracking/invalidation.h"
 
 #include <stdlib.h>
+
+/* A flush needs up to this multiple of the collected bytes, for sorting and for the messages. */
+#define FLUSH_COPIES 4
+/* So many collected bytes are always allowed. */
+#define UNCHECKED_BYTES ((size_t)64 * 1024)
 
 /* A changed key. In tracking_home.changes, the key's bytes follow it, and key.bytes is not set. */
 struct change {
@@ -37,12 +43,23 @@ void broadcast_enlist(struct tracker *tracker) {
     }
 }
 
+/* If one request changes more keys than memory allows, the clients are told to drop everything. */
 void broadcast_collect(const struct worker *worker, struct span key, struct span origin) {
-    struct buffer *changes = &tracking_home_of(worker)->changes;
+    struct tracking_home *home = tracking_home_of(worker);
+    struct buffer *changes = &home->changes;
+    if (atomic_load(&home->has_changed_all)) {
+        return;
+    }
     struct change change = {.key.length = key.length};
     memcpy(&change.origin, origin.bytes, sizeof(change.origin));
     buffer_append(changes, &change, sizeof(change));
     buffer_append_span(changes, key);
+    if (changes->length > UNCHECKED_BYTES &&
+        changes->length >
+            overflow_burst_bytes_max(worker->node) / FLUSH_COPIES / worker->node->worker_count) {
+        buffer_free(changes);
+        atomic_store(&home->has_changed_all, true);
+    }
 }
 
 void broadcast_send(struct worker *worker, struct span key, struct broadcast_origin origin) {

@@ -1,7 +1,7 @@
 #include "node/worker/tracking/invalidation.h"
 
 #include "base/headroom.h"
-#include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/shared_pushes.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
 
@@ -24,9 +24,8 @@ static void push_keys(struct connection *connection, bool is_redirected,
                       const struct message *message) {
     static const char push_head[] = ">2\r\n$10\r\ninvalidate\r\n";
     static const char message_head[] = "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n";
-    struct reply *reply = connection_push_reply(connection);
+    struct reply *reply = shared_pushes_begin(connection);
     const size_t length = reply->buffer.length;
-    const size_t capacity = reply->buffer.capacity;
     const bool is_push = reply->protocol == 3 || connection->face == FACE_TUNNEL;
     if (message->flush_id != 0 && connection->face == FACE_TUNNEL) {
         buffer_format(&reply->buffer, TUNNEL_FLUSH "%lld\r\n", (long long)message->flush_id);
@@ -54,11 +53,8 @@ static void push_keys(struct connection *connection, bool is_redirected,
         !headroom_fits(reply->buffer.length)) {
         connection_close_over_output(connection);
     } else {
-        connection_pushed(connection);
+        shared_pushes_end(connection);
     }
-    const size_t bytes = reply->buffer.length - length;
-    client_eviction_note_growth(connection->home, &reply->buffer, capacity);
-    client_eviction_note_pushes(connection->home, bytes);
 }
 
 /* Tells a client that its REDIRECT target has closed. RESP2 has no way to say so. */

@@ -519,6 +519,39 @@ START_TEST(a_log_that_goes_on_failing_is_told_to_who_waits_for_it) {
 }
 END_TEST
 
+START_TEST(shared_pushes_stay_when_the_log_fails) {
+    enum { MESSAGES = 1000 };
+    struct logged logged;
+    struct buffer wanted = BUFFER_EMPTY;
+    logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
+    logged.workers->store_options.maxmemory = INT32_MAX;
+    struct peer peer = peer_at(&logged, 0);
+    connection_set_protocol(peer.connection, 3);
+    pubsub_subscribe(peer.connection, PUBSUB_CHANNEL, span_of_string("x"));
+    simulated_disk_fail(logged.simulated, 0, UINT64_MAX, ENOSPC);
+    for (int i = 0; i < MESSAGES; i++) {
+        pubsub_deliver(workers_at(logged.workers, 0), PUBSUB_CHANNEL, span_of_string("x"),
+                       span_of_string("y"));
+        buffer_append_string(&wanted, ">3\r\n$7\r\nmessage\r\n$1\r\nx\r\n$1\r\ny\r\n");
+    }
+    ck_assert_uint_gt(peer.connection->reply.blocks_count, 1);
+    peer_say(&peer, "SET a 1\r\n");
+    buffer_append_string(&wanted, UNKNOWN);
+    workers_tick(logged.workers, 0);
+    oplog_step_write(logged.oplog);
+    settle(&logged);
+    while (peer.connection->is_gated) {
+        worker_tick(workers_at(logged.workers, 0));
+    }
+    peer_take(&peer, &wanted);
+    ck_assert_uint_eq(wanted.length, 0);
+    buffer_free(&wanted);
+    simulated_disk_heal(logged.simulated);
+    logged_free(&logged);
+    close(peer.fd);
+}
+END_TEST
+
 #define VALUE_BYTES 1000
 #define READS 40
 
@@ -651,6 +684,7 @@ int main(void) {
         a_log_that_fails_refuses_writes_and_lets_reads_go,
         a_node_tells_whether_its_disk_is_full_or_fails,
         a_log_that_goes_on_failing_is_told_to_who_waits_for_it,
+        shared_pushes_stay_when_the_log_fails,
         answers_that_wait_for_room_in_the_socket_stay_when_the_log_fails,
         a_full_log_that_fails_refuses_writes_instead_of_holding_them,
     };

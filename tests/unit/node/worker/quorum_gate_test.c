@@ -452,6 +452,47 @@ START_TEST(messages_wait_as_well_and_are_left_out_when_they_are_due) {
 }
 END_TEST
 
+START_TEST(shared_messages_wait_and_are_left_out_like_others) {
+    enum { MESSAGES = 1000 };
+    struct logged logged;
+    struct buffer wanted = BUFFER_EMPTY;
+    logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
+    logged.workers->store_options.maxmemory = INT32_MAX;
+    struct peer listeners[] = {peer_in_haste(&logged), peer_of_two(&logged)};
+    struct peer speaker = peer_new(logged.workers, 0);
+    for (size_t i = 0; i < UNIT_COUNT(listeners); i++) {
+        peer_say(&listeners[i], "SUBSCRIBE x\r\n");
+        settle(&logged);
+        peer_expect(&listeners[i], "*3\r\n$9\r\nsubscribe\r\n$1\r\nx\r\n:1\r\n");
+    }
+    peer_say(&speaker, "SET a 1\r\n");
+    settle(&logged);
+    for (int i = 0; i < MESSAGES; i++) {
+        char text[16];
+        snprintf(text, sizeof(text), "%04d", i);
+        pubsub_deliver(workers_at(logged.workers, 0), PUBSUB_CHANNEL, span_of_string("x"),
+                       span_of_string(text));
+        buffer_format(&wanted, "*3\r\n$7\r\nmessage\r\n$1\r\nx\r\n$4\r\n%s\r\n", text);
+    }
+    ck_assert_uint_gt(listeners[0].connection->reply.blocks_count, 1);
+    ck_assert_ptr_eq(listeners[0].connection->reply.blocks[1].block,
+                     listeners[1].connection->reply.blocks[1].block);
+    logged_write(&logged);
+    pass_time(&logged);
+    peer_expect(&listeners[1], "");
+    ck_assert_uint_eq(atomic_load(&logged.workers->node.counters.quorum_messages_lost), MESSAGES);
+    confirm(&logged);
+    peer_expect(&listeners[0], "");
+    peer_take(&listeners[1], &wanted);
+    ck_assert_uint_eq(wanted.length, 0);
+    buffer_free(&wanted);
+    logged_free(&logged);
+    close(listeners[0].fd);
+    close(listeners[1].fd);
+    close(speaker.fd);
+}
+END_TEST
+
 START_TEST(large_values_are_held_and_let_go_whole) {
     enum { LENGTH = 100 * 1024 };
     static char value[LENGTH + 64];
@@ -937,6 +978,7 @@ int main(void) {
         what_waits_when_the_log_is_changed_has_an_unknown_outcome,
         what_waits_when_the_node_becomes_a_replica_has_an_unknown_outcome,
         messages_wait_as_well_and_are_left_out_when_they_are_due,
+        shared_messages_wait_and_are_left_out_like_others,
         large_values_are_held_and_let_go_whole,
         who_takes_leave_gets_what_is_held_first,
         requests_wait_when_too_many_replies_are_held,

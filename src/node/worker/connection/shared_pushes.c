@@ -1,0 +1,203 @@
+#include "node/worker/connection/shared_pushes.h"
+
+#include "base/hash/hash.h"
+#include "base/io/mutex_ranks.h"
+#include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/quorum_gate.h"
+#include "node/worker/pubsub/notices.h"
+
+/* The end of a run's last push stays in the reply's buffer, as it does after any block. */
+#define LINE_END "\r\n"
+#define LINE_END_BYTES (sizeof(LINE_END) - 1)
+#define BUCKETS 2048
+
+struct shared_block {
+    struct shared_block *next;
+    struct block *block; /* one reference */
+    uint64_t hash;
+    const struct worker *author;
+};
+
+struct shared_blocks {
+    struct mutex mutex; /* guards the buckets */
+    uint64_t secret;
+    uint32_t worker_count;
+    atomic_size_t bytes;
+    struct shared_block *buckets[BUCKETS];
+};
+
+/* ---- the table ---- */
+
+/* Returns a new block with the text, and counts it as pushed. Returns NULL if there is no memory. */
+static struct block *block_of(struct worker *worker, struct span text) {
+    struct block *block = block_try_new(text.length);
+    if (block != NULL) {
+        memcpy(block->bytes, text.bytes, text.length);
+        block->length = text.length;
+        worker->pushed_bytes += text.length;
+    }
+    return block;
+}
+
+struct block *shared_pushes_block(struct worker *worker, struct span text) {
+    if (worker->node->store_options->maxmemory == 0) {
+        return block_of(worker, text);
+    }
+    struct shared_blocks *table = worker->shared_blocks;
+    const uint64_t hash = hash_bytes(text, table->secret);
+    mutex_lock(&table->mutex);
+    struct shared_block **place = &table->buckets[hash % BUCKETS];
+    while (*place != NULL &&
+           ((*place)->hash != hash || !span_equal(block_span((*place)->block), text))) {
+        place = &(*place)->next;
+    }
+    struct block *block = *place != NULL ? (*place)->block : block_of(worker, text);
+    if (*place == NULL && block != NULL) {
+        *place = memory_alloc(sizeof(**place));
+        **place = (struct shared_block){.block = block, .hash = hash, .author = worker};
+        atomic_fetch_add(&table->bytes, block_occupied_bytes(block));
+    }
+    if (block != NULL) {
+        block_hold(block);
+    }
+    mutex_unlock(&table->mutex);
+    return block;
+}
+
+size_t shared_pushes_bytes(const struct worker *worker) {
+    return atomic_load(&worker->shared_blocks->bytes);
+}
+
+/* Removes the blocks that only the table holds, and those of `author`, which may be NULL. */
+static void remove_blocks(struct shared_blocks *table, const struct worker *author) {
+    mutex_lock(&table->mutex);
+    for (size_t i = 0; i < BUCKETS && atomic_load(&table->bytes) != 0; i++) {
+        for (struct shared_block **place = &table->buckets[i]; *place != NULL;) {
+            struct shared_block *entry = *place;
+            if (entry->author != author && block_is_shared(entry->block)) {
+                place = &entry->next;
+                continue;
+            }
+            *place = entry->next;
+            atomic_fetch_sub(&table->bytes, block_occupied_bytes(entry->block));
+            block_release(entry->block);
+            memory_free(entry);
+        }
+    }
+    mutex_unlock(&table->mutex);
+}
+
+void shared_pushes_sweep(struct worker *worker) {
+    remove_blocks(worker->shared_blocks, NULL);
+}
+
+void shared_pushes_settle(struct worker *worker) {
+    if (shared_pushes_bytes(worker) == 0) {
+        return;
+    }
+    bool is_delivered = true;
+    for (uint32_t i = 0; i < worker->node->worker_count; i++) {
+        is_delivered &= notices_pending_bytes(worker->node->workers[i]) < SHARED_PUSHES_RUN_BYTES;
+    }
+    remove_blocks(worker->shared_blocks, is_delivered ? worker : NULL);
+}
+
+void shared_pushes_join(struct worker *worker) {
+    if (worker->index == 0) {
+        worker->shared_blocks = memory_alloc_zeroed(sizeof(*worker->shared_blocks));
+        worker->shared_blocks->secret = random_seed_draw();
+        mutex_init_spinning(&worker->shared_blocks->mutex, MUTEX_SHARED_PUSHES);
+    } else {
+        worker->shared_blocks = worker->node->workers[0]->shared_blocks;
+    }
+    worker->shared_blocks->worker_count++;
+}
+
+void shared_pushes_leave(struct worker *worker) {
+    struct shared_blocks *table = worker->shared_blocks;
+    remove_blocks(table, worker);
+    if (--table->worker_count == 0) {
+        ASSERT(atomic_load(&table->bytes) == 0);
+        mutex_destroy(&table->mutex);
+        memory_free(table);
+    }
+}
+
+/* ---- runs ---- */
+
+/* Returns the memory of the reply without that of its blocks. */
+static size_t capacity_of(const struct reply *reply) {
+    return reply->buffer.capacity + reply->blocks_capacity * sizeof(*reply->blocks);
+}
+
+size_t shared_pushes_own_bytes(const struct connection *connection) {
+    return capacity_of(&connection->reply) + capacity_of(&connection->deferred);
+}
+
+/* Any other output between two pushes ends the run. */
+struct reply *shared_pushes_begin(struct connection *connection) {
+    struct push_run *run = &connection->push_run;
+    struct reply *reply = connection_push_reply(connection);
+    if (run->reply != reply || run->end_bytes != reply_bytes(reply)) {
+        run->reply = reply;
+        run->begin = reply_mark_here(reply);
+    }
+    run->capacity = capacity_of(reply);
+    return reply;
+}
+
+/* Replaces the text of the connection's run with a reference to a block, if that is possible. */
+static void share_run(struct connection *connection) {
+    struct reply *reply = connection->push_run.reply;
+    const struct reply_mark begin = connection->push_run.begin;
+    const size_t length = reply->buffer.length - begin.at - LINE_END_BYTES;
+    if (connection->home->node->store_options->maxmemory == 0 ||
+        (reply == &connection->reply &&
+         (reply->is_cut || !quorum_gate_unmark_pushes(connection, begin)))) {
+        return;
+    }
+    struct block *block =
+        shared_pushes_block(connection->home, span_of(reply->buffer.bytes + begin.at, length));
+    if (block == NULL) {
+        return;
+    }
+    char line_end[] = LINE_END;
+    const struct reply shared = {.buffer = {.bytes = line_end, .length = LINE_END_BYTES},
+                                 .blocks = &(struct reply_block){.block = block, .length = length},
+                                 .blocks_count = 1};
+    reply_rewind(reply, begin);
+    reply_append(reply, &shared);
+    block_release(block);
+    if (length > REPLY_KEPT_BYTES) {
+        buffer_shrink(&reply->buffer);
+    }
+}
+
+/* A push that refers to a block is shared already, and ends the run. */
+void shared_pushes_end(struct connection *connection) {
+    struct push_run *run = &connection->push_run;
+    const struct reply *reply = run->reply;
+    if (reply->blocks_count != run->begin.blocks_count) {
+        run->begin = reply_mark_here(reply);
+    } else if (reply->buffer.length - run->begin.at >= SHARED_PUSHES_RUN_BYTES) {
+        share_run(connection);
+        run->begin = reply_mark_here(reply);
+    }
+    run->end_bytes = reply_bytes(reply);
+    const size_t capacity = capacity_of(reply);
+    connection_pushed(connection);
+    client_eviction_note_pushes(connection->home,
+                                capacity > run->capacity ? capacity - run->capacity : 0);
+}
+
+/* Any other block follows a header, so it cannot begin between two replies. */
+bool shared_pushes_expand(const struct reply *reply, struct reply_mark mark, struct reply *pushes) {
+    if (mark.blocks_count == reply->blocks_count ||
+        reply->blocks[mark.blocks_count].at != mark.at) {
+        return false;
+    }
+    reply_init(pushes, reply->protocol);
+    buffer_append_span(&pushes->buffer, block_span(reply->blocks[mark.blocks_count].block));
+    buffer_append_string(&pushes->buffer, LINE_END);
+    return true;
+}
