@@ -506,8 +506,8 @@ static struct server confined_cache_start(const char *options, char root[UNIT_FO
 }
 
 static const struct flood bursts[] = {
-    {"--workers 2 " LRU, OWN_PATTERN, 100, "for i = 1, 2000 do " PUBLISH_4_KB " end", 1},
-    {"--workers 1", OWN_PATTERN, CROWD_MAX, "for i = 1, 200 do " PUBLISH_4_KB " end", 1},
+    {"--workers 2 " LRU, OWN_PATTERN, 100, "for i = 1, 8000 do " PUBLISH_1_KB " end", 1},
+    {"--workers 1", OWN_PATTERN, CROWD_MAX, "for i = 1, 800 do " PUBLISH_1_KB " end", 1},
     {"--workers 1 " LRU, "CLIENT TRACKING ON BCAST", 100,
      "for i = 1, 4000 do " CHANGE_LONG_KEY " end", 1},
 };
