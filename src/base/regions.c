@@ -5,6 +5,8 @@
 
 #include <stdatomic.h>
 
+/* The number of a heap's first pieces that are not populated in advance. */
+#define LAZY_PIECES 16
 #define ALL_PIECES UINT64_MAX
 
 _Static_assert(REGION_PIECES == 64, "a word has a bit for every piece");
@@ -80,10 +82,13 @@ static char *first_piece(const struct region *region, uint64_t pieces) {
     return region->bytes + (size_t)__builtin_ctzll(pieces) * REGION_PIECE_BYTES;
 }
 
-/* Gets memory for the free pieces of one page, which become idle. */
+/* Gets memory for the free pieces of one page, which become idle. The first pieces of a heap get
+ * theirs on first use, because most slabs of a small heap are partly empty. */
 static void page_populate(struct regions *regions, struct region *region, uint64_t page) {
     ASSERT((page & ~region->free) == 0);
-    memory_map_populate(first_piece(region, page), regions->page_pieces * REGION_PIECE_BYTES);
+    if (regions->taken_pieces >= LAZY_PIECES) {
+        memory_map_populate(first_piece(region, page), regions->page_pieces * REGION_PIECE_BYTES);
+    }
     region->idle |= page;
     regions->idle_pieces += regions->page_pieces;
     count(&present_bytes, (ptrdiff_t)regions->page_pieces * PIECE);

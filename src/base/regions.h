@@ -19,7 +19,8 @@
  *     64 KiB, a free piece therefore stays idle while its neighbour is taken, also beyond rule 3.
  *  5. The owner of a piece may do without its last pages. Such a region is no huge page.
  *
- * The first region is no huge page: an empty server stays small. One thread at a time.
+ * The first region is no huge page: an empty server stays small. The first pieces count as present,
+ * but their pages get memory only on first use. One thread at a time.
  */
 #ifndef TARN_BASE_REGIONS_H
 #define TARN_BASE_REGIONS_H

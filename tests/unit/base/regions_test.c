@@ -7,6 +7,7 @@
 #include "tests/unit/unit.h"
 
 #include <string.h>
+#include <sys/mman.h>
 
 struct piece {
     char *bytes;
@@ -109,6 +110,18 @@ START_TEST(regions_keep_few_pieces_that_nobody_uses_and_say_what_is_there) {
 }
 END_TEST
 
+START_TEST(a_small_heap_has_no_memory_for_pages_that_it_has_not_used) {
+    struct regions regions;
+    regions_init(&regions);
+    struct piece piece = take(&regions);
+    unsigned char is_resident = 1;
+    ck_assert_int_eq(mincore(piece.bytes, 1, &is_resident), 0);
+    ck_assert_uint_eq(is_resident & 1, 0);
+    give(&regions, &piece);
+    regions_free_all(&regions);
+}
+END_TEST
+
 START_TEST(regions_give_no_piece_twice_whatever_the_order) {
     enum { PIECES = 12 * REGION_PIECES, STEPS = 20000 };
     static struct piece pieces[PIECES];
@@ -168,6 +181,7 @@ int main(void) {
         regions_are_aligned_and_their_pieces_lie_beside_each_other,
         regions_go_back_when_they_are_empty_but_for_the_last,
         regions_keep_few_pieces_that_nobody_uses_and_say_what_is_there,
+        a_small_heap_has_no_memory_for_pages_that_it_has_not_used,
         regions_give_no_piece_twice_whatever_the_order,
         memory_that_is_mapped_is_aligned_to_its_size,
     };
