@@ -23,6 +23,7 @@ from .tls import resolve
 
 READERS = 32
 SAMPLES_PER_SLOT = 5
+STATS_SLOTS = 512  # in one request for slot statistics
 
 
 @dataclass
@@ -335,6 +336,21 @@ def _with_cluster_info(info: Dict[str, str], link: Link) -> Dict[str, str]:
     return {**parse_info(state.decode(errors="replace")), **info} if isinstance(state, bytes) else dict(info)
 
 
+def _read_slot_stats(node: Node, link: Link) -> Optional[List[Any]]:
+    """Returns the rows of CLUSTER SLOT-STATS, or None if the node rejects the command. It asks for a few slots at a
+    time, because a reply counts toward maxmemory: one for all slots would evict 2 MiB of keys from a full node."""
+    # A replica would repeat its primary's statistics. One slot shows whether it rejects requests while loading.
+    groups = sorted({slot // STATS_SLOTS for slot in node.slots})
+    rows: List[Any] = []
+    for first, last in [(group * STATS_SLOTS, (group + 1) * STATS_SLOTS - 1) for group in groups] or [(0, 0)]:
+        # The reply can exceed a low maxmemory-clients, and a disconnected node would count as failed.
+        stats = link.ask_each([NO_EVICT, ("CLUSTER", "SLOT-STATS", "SLOTSRANGE", first, last)])[1]
+        if not isinstance(stats, list):
+            return None
+        rows += stats
+    return rows
+
+
 def _count_owned_keys(node: Node, link: Link) -> Dict[int, int]:
     """Returns the size of each sharded database without the copies of a migration, as far as the node reports it."""
     numbers = sorted(database_keys(node.info).keys() - node.whole_keys.keys())
@@ -372,10 +388,8 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         node.dialect, node.jobs = find_dialect(link, prefers_export=access.is_for_backup and node.is_tarn)
         if not counts_slots:
             return {}
-        # A replica would repeat its primary's statistics. One slot shows whether it rejects requests while loading.
-        # The reply can exceed a low maxmemory-clients, and a disconnected node would count as failed.
-        stats = link.ask_each([NO_EVICT, ("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, SLOTS - 1 if node.slots else 0)])[1]
-        if isinstance(stats, list):
+        stats = _read_slot_stats(node, link)
+        if stats is not None:
             mine = set(node.slots)
             by_slot = {slot: {name.decode(): count for name, count in zip(facts[::2], facts[1::2])}
                        for slot, facts in stats if slot in mine}
