@@ -17,7 +17,7 @@ from tarn_cluster import capacity_plans, reassignment
 from tarn_cluster.atomic_move import AtomicMover
 from tarn_cluster.capacity import Capacity, Fit, Policy, Verdict, capacity_judge, info_with
 from tarn_cluster.capacity_plans import Shortage
-from tarn_cluster.cluster import Cluster
+from tarn_cluster.cluster import Cluster, read_cluster
 from tarn_cluster.findings import remedy_of
 from tarn_cluster.link import Access, Address, NodeError
 from tarn_cluster.node import Node, own_row, owners_of
@@ -210,10 +210,10 @@ class Servers(undo_test.Tools):
         sizing_test.write(node, [["SET", f"{{{tag}}}{i}", os.urandom(4000), "EX", 86400] for i in range(self.KEYS)])
         return undo_test.slot_of(b"%d" % tag)
 
-    def limit(self, node: undo_test.Node, free_mib: int, policy: str = "volatile-lru") -> None:
+    def limit(self, node: undo_test.Node, free_mib: float, policy: str = "volatile-lru") -> None:
         """Sets a maxmemory that leaves so much memory free."""
         used = int(node.info("used_memory")) - int(node.info("mem_not_counted_for_evict"))
-        node.ask("CONFIG", "SET", "maxmemory", used + free_mib * MIB, "maxmemory-policy", policy)
+        node.ask("CONFIG", "SET", "maxmemory", used + int(free_mib * MIB), "maxmemory-policy", policy)
 
     def form(self, count: int, *options: str, replicas: int = 0) -> List[undo_test.Node]:
         """Creates a cluster, and returns its nodes."""
@@ -250,6 +250,27 @@ class Verbs(Servers):
         self.assertIn("would evict keys", self.tool("remove", source, "--yes", "--force"))
         self.assertNotEqual(target.info("evicted_keys"), "0")
         self.assertIn("would evict keys", self.tool("config", "set", "maxmemory", "11mb", "--node", target, "--yes", "--force"))
+
+    def test_reading_a_nearly_full_node_evicts_nothing(self) -> None:
+        node, = self.form(1)    # The statistics of all slots make the largest reply.
+        other = self.start(*undo_test.IN_CLUSTER)
+        self.tool("add", other, "--yes")
+        slot = self.fill(node)
+
+        def requests_of_a_reading() -> int:
+            node.ask("CONFIG", "RESETSTAT")
+            cluster = read_cluster(node.address, Access())
+            self.assertEqual((cluster.keys[slot], len(cluster.bytes)), (self.KEYS, ANCHOR + 1))
+            return int(node.text("INFO", "commandstats").partition("slot-stats:calls=")[2].partition(",")[0])
+        self.assertEqual(requests_of_a_reading(), 1)
+        self.limit(node, 32)
+        self.assertEqual(requests_of_a_reading(), 1)
+        self.limit(node, 0.5)
+        self.tool("status")
+        self.tool("check", status=1)    # The node has no replica.
+        self.tool("remove", other, "--yes")
+        self.assertEqual(node.ask("DBSIZE"), self.KEYS)
+        self.assertGreater(requests_of_a_reading(), 1)
 
     def test_a_plan_names_the_small_nodes_that_become_replicas_of_another_shard(self) -> None:
         nodes = self.form(4, replicas=1)

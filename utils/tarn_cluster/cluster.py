@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Callable, Container, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple
 
+from .capacity import capacity_of
 from .database_set import DatabaseSet, is_sharded
 from .jobs import RUNNING, Job, find_dialect
 from .labels import assign_names
@@ -23,7 +24,8 @@ from .tls import resolve
 
 READERS = 32
 SAMPLES_PER_SLOT = 5
-STATS_SLOTS = 512  # in one request for slot statistics
+STATS_FREE_BYTES = 1024  # of a node's free memory for each slot in a request for statistics
+STATS_SLOTS_MIN = 512  # in such a request to a full node
 
 
 @dataclass
@@ -337,14 +339,18 @@ def _with_cluster_info(info: Dict[str, str], link: Link) -> Dict[str, str]:
 
 
 def _read_slot_stats(node: Node, link: Link) -> Optional[List[Any]]:
-    """Returns the rows of CLUSTER SLOT-STATS, or None if the node rejects the command. It asks for a few slots at a
-    time, because a reply counts toward maxmemory: one for all slots would evict 2 MiB of keys from a full node."""
+    """Returns the rows of CLUSTER SLOT-STATS, or None if the node rejects the command. A reply counts toward maxmemory,
+    and one for all slots would evict 2 MiB of keys from a full node. Such a node is asked for a few slots at a time."""
+    capacity = capacity_of(node)
+    free_bytes = capacity.limit_bytes - capacity.used_bytes
+    count = max(free_bytes // STATS_FREE_BYTES, STATS_SLOTS_MIN) if capacity.limit_bytes else SLOTS
     # A replica would repeat its primary's statistics. One slot shows whether it rejects requests while loading.
-    groups = sorted({slot // STATS_SLOTS for slot in node.slots})
+    slots = sorted(node.slots) or [0]
     rows: List[Any] = []
-    for first, last in [(group * STATS_SLOTS, (group + 1) * STATS_SLOTS - 1) for group in groups] or [(0, 0)]:
+    for start in range(0, len(slots), count):
+        group = slots[start:start + count]
         # The reply can exceed a low maxmemory-clients, and a disconnected node would count as failed.
-        stats = link.ask_each([NO_EVICT, ("CLUSTER", "SLOT-STATS", "SLOTSRANGE", first, last)])[1]
+        stats = link.ask_each([NO_EVICT, ("CLUSTER", "SLOT-STATS", "SLOTSRANGE", group[0], group[-1])])[1]
         if not isinstance(stats, list):
             return None
         rows += stats
