@@ -427,6 +427,18 @@ START_TEST(a_cluster_node_evicts_only_while_it_owns_slots) {
 }
 END_TEST
 
+START_TEST(a_full_node_without_slots_or_keys_refuses_functions) {
+    struct server node = node_start("--maxmemory 1");
+    redisContext *client = server_connect(&node);
+    redisReply *reply = redisCommand(client, "FUNCTION LOAD %s",
+                                     "#!lua name=a\nredis.register_function('f', function() end)");
+    ck_assert_msg(strncmp(reply->str, "OOM ", 4) == 0, "the reply is %s", reply->str);
+    freeReplyObject(reply);
+    redisFree(client);
+    server_stop(&node);
+}
+END_TEST
+
 START_TEST(a_node_without_slots_evicts_for_the_keys_that_it_imports) {
     struct server nodes[2] = {node_start(NULL), node_start("--maxmemory-policy allkeys-lru")};
     nodes_meet(nodes, 2);
@@ -467,6 +479,7 @@ int main(void) {
         a_restarted_cluster_primary_logs_all_its_evictions,
         a_removed_replica_does_not_evict_its_copy,
         a_cluster_node_evicts_only_while_it_owns_slots,
+        a_full_node_without_slots_or_keys_refuses_functions,
         a_node_without_slots_evicts_for_the_keys_that_it_imports,
     };
     return unit_run(server_suite("memory", tests, UNIT_COUNT(tests)));

@@ -444,15 +444,19 @@ static bool lacks_slots(const struct node *node) {
            (map->shards[map->nodes[cluster->myself].shard].slots == 0 && !receives_slots(cluster));
 }
 
+/* Whether any store may have something to evict. */
+static bool has_offer(const struct worker *worker) {
+    return atomic_load(&worker->eviction_best) != EVICTION_OFFER_NONE ||
+           victim_store_best_other(worker) != EVICTION_OFFER_NONE;
+}
+
 enum removal_means removal_means_of(const struct worker *worker) {
     const struct node *node = worker->node;
     if (spares_keys(node)) {
         return REMOVAL_BY_SHRINKING;
     }
-    const bool has_offer = atomic_load(&worker->eviction_best) != EVICTION_OFFER_NONE ||
-                           victim_store_best_other(worker) != EVICTION_OFFER_NONE;
     const bool may_evict =
-        has_offer && !worker->is_paused && !leaves_eviction(worker) && !lacks_slots(node);
+        has_offer(worker) && !worker->is_paused && !leaves_eviction(worker) && !lacks_slots(node);
     return may_evict ? REMOVAL_BY_EVICTING : REMOVAL_IMPOSSIBLE;
 }
 
@@ -488,7 +492,11 @@ __attribute__((noinline)) static enum removal_room relieve_shortage(struct worke
             return room;
         }
     }
-    if (worker->is_paused || leaves_eviction(worker) || lacks_slots(worker->node)) {
+    if (worker->is_paused || leaves_eviction(worker)) {
+        return REMOVAL_ROOM;
+    }
+    /* No command is refused for the keys that stay. Without any, maxmemory applies as usual. */
+    if (has_offer(worker) && lacks_slots(worker->node)) {
         return REMOVAL_ROOM;
     }
     /* A write that would have to wait for memory may use all evictions left in this tick. Otherwise
