@@ -34,6 +34,8 @@ START_TEST(neither_snapshots_nor_new_replicas_evict_keys) {
     redisContext *client = server_connect(&server);
     redisContext *replica = server_connect(&other);
     EXPECT(client, "+OK", "DEBUG POPULATE 30000 key 1000");
+    /* While the WAL frees its large buffers, INFO understates the memory that counts. */
+    eventually_int(info(client, "mem_not_counted_for_evict"), <, 256 * 1024);
     leave_room(client, 1024 * 1024);
     EXPECT(client, "+Background saving started", "BGSAVE");
     expect_info(client, "rdb_bgsave_in_progress", 0);
