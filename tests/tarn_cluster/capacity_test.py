@@ -370,7 +370,7 @@ class Scale(Servers):
         self.assertIn(f"{primary} would evict keys", self.scale(pods, "--yes", status=REFUSED))
         primary.ask("CONFIG", "SET", "maxmemory", 0)
         for pod in pods:
-            self.limit(pod, 4)
+            self.limit(pod, 1)  # too small even after the primary has evicted down to its own limit
         self.assertIn(f"as the successor of {primary}", self.scale(pods, "--yes", status=REFUSED))
         self.assertEqual(other.ask("DBSIZE"), self.KEYS)
         large = max(pods, key=lambda pod: pod.address)
