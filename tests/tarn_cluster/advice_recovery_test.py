@@ -130,6 +130,21 @@ class OldNodes(advice.Scenarios):
         self.follow("with an empty data directory", primary.wipe, at=primary, values={"MEMBER": left})
         self.regrow()
 
+    def test_an_interrupted_recovery_takes_in_a_survivor_that_suspects_a_drill(self) -> None:
+        nodes = self.create(5, TIMEOUT)
+        eventually(lambda: all(node.info("tarn_cluster_voters") == "5" for node in nodes))
+        self.lose(*nodes)
+        moved, other = nodes[:2]
+        moved.address = Address("127.0.0.1", port_pick())
+        other.start("cluster-node-timeout 60000")   # It would join by itself after this time.
+        moved.start()
+        eventually(lambda: moved.ask("CLUSTER", "OVERRIDE"))
+        eventually(lambda: "may have started from a copy" in other.log())
+        eventually(lambda: "two_clusters=1" in moved.info("tarn_cluster_weaknesses"))
+        self.tool("recover", "--node", moved, "--yes")
+        eventually(self._is_one_cluster)
+        eventually(self._has_all_data)
+
     def test_a_drill_does_not_fence_production(self) -> None:
         primary, replica, original = self.create(3, TIMEOUT)
         original.kill()
@@ -194,6 +209,7 @@ class OldNodes(advice.Scenarios):
         for node in (*production, clone):
             self.assertRegex(self.check(node)[0], "(?s)both may accept writes.*Do not merge a drill.*after a real recovery")
             self.assertIn("Do not merge a drill", self.tool("recover", "--node", node, "--yes", status=69))
+        self.tool("recover", *production, "--node", production[0], "--yes", status=69)
         for node in production:
             node.start()
             self.expect_service(production)
@@ -205,6 +221,7 @@ class OldNodes(advice.Scenarios):
 
     def test_a_recovery_that_looks_like_a_drill_is_merged_on_request(self) -> None:
         production, _, clone = self.drill_with_a_stopped_node()
+        self.assertIn("will be merged", self.tool("recover", production[0], "--node", clone, "--dry-run"))
         self.follow("then run", kind=Trouble.TWO_CLUSTERS, at=production[0], values={"RECOVERED-NODE": clone})
         self.assertEqual(clone.ask("GET", "key:0"), b"drill")
         for node in production:

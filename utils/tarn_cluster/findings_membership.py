@@ -98,7 +98,7 @@ def _two_clusters_finding(cluster: Cluster) -> Finding:
     if doubter:
         text = ("a recovered cluster is running beside this one. It may have started from a cloned disk, so this cluster is "
                 "not fenced, and both may accept writes")
-        merge = suggest(doubter.address, cluster.access, "tarn-cluster", "recover", doubter.address, "RECOVERED-NODE")
+        merge = suggest(doubter.address, cluster.access, "tarn-cluster", "recover", "RECOVERED-NODE")
     else:
         text = ("the old cluster is still running beside the recovered one"
                 + (". It is fenced, and serves no keys while it reaches the recovered cluster" if is_fenced else

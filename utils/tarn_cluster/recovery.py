@@ -10,6 +10,7 @@ from __future__ import annotations
 import argparse
 import time
 from contextlib import closing, suppress
+from dataclasses import replace
 from typing import Callable, Dict, FrozenSet, Iterator, List, Optional, Tuple
 
 from . import heal
@@ -72,13 +73,13 @@ class RecoveryRun(Run):
                     self._report_users(read_cluster(node.address, self.access, counts_slots=False))
 
     def _refuse_drill(self, found: Survivors) -> None:
-        """Raises NodeError if the survey has found a cluster that suspects a drill, unless the user has named one of its nodes.
-        Repeating the command of a drill must not merge it into production."""
-        doubters = [view for view in found.views if suspects_drill(view.node) and not is_superseded(view.node)]
-        leaders = {view.node.info.get("tarn_cluster_leader") for view in doubters} - {None, ""}
+        """Raises NodeError if a working cluster suspects a drill, unless the user has named a node of each cluster.
+        Neither repeating the command of a drill nor recovering production may merge the two."""
+        leaders = {view.node.info.get("tarn_cluster_leader") for view in found.views if suspects_drill(view.node)} - {None, ""}
         old = [view.node for view in found.views if view.node.info.get("tarn_cluster_leader") in leaders]
-        if old and not any(node.id in found.listed for node in old):
-            merge = suggest(old[0].address, self.access, "tarn-cluster", "recover", old[0].address, "RECOVERED-NODE")
+        given = {view.node.id for view in found.views} & {*found.listed, found.start_id}
+        if old and not 0 < sum(node.id in given for node in old) < len(given):
+            merge = suggest(old[0].address, self.access, "tarn-cluster", "recover", "RECOVERED-NODE")
             raise NodeError(either(f"the cluster of {old[0].address} is running beside a recovered cluster that may have started "
                                    "from a cloned disk, so nothing was changed", STOP_DRILL,
                                    f"after a real recovery, stop the old cluster's clients, then run: {merge}"))
@@ -235,7 +236,7 @@ class RecoveryRun(Run):
             self._ask(guide, "CLUSTER", "OVERRIDE")
         for node in found.cluster.nodes.values():
             if not node.problem and node.id not in unwritable:
-                self._wait_for_leader(node)
+                self._wait_for_leader(guide, node)
         self._promote_copies(plan)
         if found.skipped and plan.seed:
             plan = self._include_skipped(found, plan)
@@ -289,10 +290,15 @@ class RecoveryRun(Run):
             if shard.nodes and shard.copy:
                 self._promote(shard.nodes[0], shard)
 
-    def _wait_for_leader(self, node: Node) -> None:
+    def _wait_for_leader(self, guide: Node, node: Node) -> None:
+        """Waits until a survivor has a leader. A survivor that suspects a drill is told to join the guide."""
+        def has_leader() -> bool:
+            now = replace(node, info=parse_info(link.text("INFO", "cluster")))
+            if _hesitates(now):
+                self._meet(guide, node)
+            return bool(now.info.get("tarn_cluster_leader"))
         with closing(Link(node.address, self.access)) as link:
-            wait_until(f"{node.address} has found the leader. Check that its cluster bus port is reachable",
-                       lambda: bool(parse_info(link.text("INFO", "cluster")).get("tarn_cluster_leader")))
+            wait_until(f"{node.address} has found the leader. Check that its cluster bus port is reachable", has_leader)
 
     def _promote(self, node: Node, shard: ShardPlan) -> None:
         """Forces a failover, unless the cluster elects a primary first. That primary may have accepted writes already."""
@@ -440,14 +446,21 @@ def _differing_users(cluster: Cluster) -> List[Setting]:
     return [user for user in differences(nodes, [USER]) if not any(user.name in node.user_overrides for node in nodes)]
 
 
+def _hesitates(node: Node) -> bool:
+    """Whether a node has no leader, and stays out of the recovered cluster because that may be a drill."""
+    return suspects_drill(node) and not node.info.get("tarn_cluster_leader")
+
+
 def _separated(found: Survivors) -> List[View]:
-    """Returns the leaders of other clusters after a split, or else the survivors that are unreachable at new addresses."""
+    """Returns the nodes that need CLUSTER MEET: the leaders of other clusters after a split, or members that have not joined
+    the recovered cluster. Without a leader, returns the survivors that are unreachable at new addresses."""
     newest = found.newest
     others = [view for view in found.views if view is not newest]
     if newest.leads:
         # One side warns before the other.
         is_split = any(view.node.warns("two_clusters") or is_superseded(view.node) for view in found.views)
-        return [view for view in others if view.leads and is_split]
+        return ([view for view in others if view.leads and is_split]
+                or [view for view in others if _hesitates(view.node) and view.node.id in newest.rows])
     return [view for view in others if (row := newest.rows.get(view.node.id))
             and row.address != view.node.address and not row.is_connected]
 

@@ -62,6 +62,7 @@ class Survivors:
     views: List[View]           # of all nodes that answered, except those that are alone
     empty: List[Node]           # servers outside the cluster that may join it
     listed: Set[str]            # IDs of the nodes that the user named
+    start_id: str = ""          # of the node at which the survey began
     merged: Set[str] = field(default_factory=set)               # IDs of the nodes of clusters that were just merged
     shard_keys: Dict[str, int] = field(default_factory=dict)    # by node ID, for shards without a serving primary
     skipped: List[Address] = field(default_factory=list)        # waiting peers that do not know our login yet
@@ -102,6 +103,7 @@ def survey(start: Address, listed: Sequence[Address], access: Access) -> Survivo
     views = list(by_id.values())
     members = _related(views)
     named: Set[str] = set()
+    start_id = ""
     skipped = sorted(address for address, answer in answers.items() if isinstance(answer, WaitingError))
     for address in (start, *(address for address in listed if address not in skipped)):
         view = answers[address]
@@ -109,6 +111,7 @@ def survey(start: Address, listed: Sequence[Address], access: Access) -> Survivo
             raise view
         if not view.is_alone and view.node.id not in members:
             raise NodeError(f"{address} belongs to a different cluster")
+        start_id = start_id or view.node.id
         if address in listed:
             named.add(view.node.id)
             if view.is_alone and view.node.keys:
@@ -125,7 +128,7 @@ def survey(start: Address, listed: Sequence[Address], access: Access) -> Survivo
     empty = [view.node for view in views if view.is_alone and not view.node.keys and view.node.id not in cluster.nodes
              and (view.node.id in named | successors or view.node.peers_state == "waiting")]
     found = Survivors(cluster, newest, list(members.values()), sorted(empty, key=lambda node: node.address), named,
-                      skipped=skipped)
+                      start_id=start_id, skipped=skipped)
     for shard in cluster.shards:
         if shard[0].slots and not is_serving(shard[0]):
             found.shard_keys.update({node.id: keys_in(cluster, node, shard[0].slots) for node in shard if not node.problem})
