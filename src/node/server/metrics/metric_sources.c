@@ -423,7 +423,7 @@ void source_shard_slots(struct exposition *exposition) {
     }
 }
 
-/* Counts the slots of whole moves, and those that CLUSTER SETSLOT has marked. */
+/* Counts the slots that arrive at or leave this shard, atomically or key by key. */
 void source_moving_slots(struct exposition *exposition) {
     const struct survey *survey = exposition->input->survey;
     if (survey->map == NULL) {
@@ -440,7 +440,8 @@ void source_moving_slots(struct exposition *exposition) {
     uint32_t leaving_count = slot_set_count(&leaving);
     for (uint32_t i = 0; i < SLOTS; i++) {
         const struct map_slot *slot = &survey->map->slots[i];
-        arriving_count += slot->importing_from != MAP_NOBODY && slot->importer == shard;
+        arriving_count +=
+            slot->importing_from != MAP_NOBODY && survey->map->nodes[slot->importer].shard == shard;
         leaving_count += slot->migrating_to != MAP_NOBODY && slot->owner == shard;
     }
     add_labelled(exposition, span_of_string("in"), arriving_count);

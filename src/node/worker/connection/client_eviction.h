@@ -78,8 +78,8 @@ static inline void client_eviction_note_arrival(const struct connection *connect
 void client_eviction_check_pushes(struct worker *worker);
 
 /* Counts memory that pushes to the worker's connections have taken, and applies the limits once it
- * adds up. One script can push any amount, also on the thread of another worker, whose allocations this
- * worker does not see. Any of the worker's connections may be closed. */
+ * adds up. One script can push any amount, also on the thread of another worker, whose allocations
+ * this worker does not see. Any of the worker's connections may be closed. */
 static inline void client_eviction_note_pushes(struct worker *worker, size_t bytes) {
     worker->pushed_bytes += bytes;
     if (UNLIKELY(worker->pushed_bytes > (size_t)worker->clients_step_bytes)) {

@@ -28,7 +28,8 @@ struct shared_blocks {
 
 /* ---- the table ---- */
 
-/* Returns a new block with the text, and counts it as pushed. Returns NULL if there is no memory. */
+/* Returns a new block with the text, and counts it as pushed. Returns NULL if there is no
+ * memory. */
 static struct block *block_of(struct worker *worker, struct span text) {
     struct block *block = block_try_new(text.length);
     if (block != NULL) {
