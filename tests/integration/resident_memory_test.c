@@ -332,7 +332,8 @@ END_TEST
 
 #define CROWD_MAX 800
 
-/* Gives each client another pattern. A message names its pattern, so the clients cannot share it. */
+/* Gives each client another pattern. A message names its pattern, so the clients cannot share
+ * it. */
 #define OWN_PATTERN "PSUBSCRIBE"
 
 /* Connects clients that send one command and then stop reading. */
