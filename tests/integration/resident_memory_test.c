@@ -332,8 +332,7 @@ END_TEST
 
 #define CROWD_MAX 800
 
-/* Gives each client another pattern. A message names its pattern, so the clients cannot share
- * it. */
+/* Gives each client its own pattern. A message names its pattern, so no two can share it. */
 #define OWN_PATTERN "PSUBSCRIBE"
 
 /* Connects clients that send one command and then stop reading. */
@@ -416,7 +415,7 @@ static const struct {
      1},
     {"--workers 4 " LRU, "MONITOR", PUBLISH_1_KB, 12000, 1},
     {"--workers 1 " EVENTS LRU, "PSUBSCRIBE __key*", CHANGE_LONG_KEY, 4500, 2},
-    {"--workers 4 " EVENTS LRU, "PSUBSCRIBE __key*", CHANGE_LONG_KEY, 4500, 2},
+    {"--workers 4 " EVENTS LRU, "PSUBSCRIBE __key*", CHANGE_LONG_KEY, 6500, 2},
 };
 
 /* Connects clients that have read the reply to the command. */
@@ -468,8 +467,33 @@ START_TEST(a_burst_that_does_not_fit_disconnects_its_receivers) {
 }
 END_TEST
 
+/* The reply would exceed the limit on a burst if every worker had one like it. */
+START_TEST(a_large_reply_to_a_subscriber_is_no_part_of_a_burst) {
+    enum { MESSAGES = 1000 };
+    struct server server = cache_start("--workers 16 " LRU);
+    redisContext *client = server_connect(&server);
+    (void)client_ask(client, "HELLO 3");
+    (void)client_ask(client, "SUBSCRIBE news");
+    EXPECT(client, "+OK", "MULTI");
+    freeReplyObject(redisCommand(client, "EVAL %s 0",
+                                 "local all = {} for i = 1, 4000 do all[i] = ('m'):rep(1000) end "
+                                 "return all"));
+    freeReplyObject(redisCommand(client, "EVAL %s 0 %d",
+                                 "for i = 1, ARGV[1] do " PUBLISH_1_KB " end return 1", MESSAGES));
+    redisReply *reply = redisCommand(client, "EXEC");
+    ck_assert_msg(reply != NULL, "%s", client->errstr);
+    freeReplyObject(reply);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+/* A busy script stops the other workers, so its notices are delivered while it runs. */
+static const char *const bcast_options[] = {"--workers 1 " LRU, "--workers 4 " LRU,
+                                            "--workers 4 --busy-reply-threshold 1 " LRU};
+
 START_TEST(too_many_changes_for_bcast_invalidate_everything) {
-    struct server server = cache_start(_i == 0 ? "--workers 1 " LRU : "--workers 4 " LRU);
+    struct server server = cache_start(bcast_options[_i]);
     redisContext *client = server_connect(&server);
     redisContext *tracker = server_connect(&server);
     redisContext *reader = server_connect(&server);
@@ -807,7 +831,9 @@ int main(void) {
                             UNIT_COUNT(sources));
         tcase_add_loop_test(tcase, a_burst_that_does_not_fit_disconnects_its_receivers, 0,
                             UNIT_COUNT(sources));
-        tcase_add_loop_test(tcase, too_many_changes_for_bcast_invalidate_everything, 0, 2);
+        tcase_add_test(tcase, a_large_reply_to_a_subscriber_is_no_part_of_a_burst);
+        tcase_add_loop_test(tcase, too_many_changes_for_bcast_invalidate_everything, 0,
+                            UNIT_COUNT(bcast_options));
     }
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

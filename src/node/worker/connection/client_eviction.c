@@ -4,6 +4,7 @@
 #include "core/store/store_options.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/overflow.h"
+#include "node/worker/connection/shared_pushes.h"
 #include "node/worker/tracking/trackers.h"
 
 #define STEPS_PER_LIMIT 4
@@ -134,6 +135,7 @@ void client_evict(struct connection *connection) {
 }
 
 void victim_evict(const struct victim *victim) {
+    shared_pushes_forget(victim->connection);
     client_evict(victim->connection);
     connection_drop_output(victim->connection);
 }

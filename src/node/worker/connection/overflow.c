@@ -381,21 +381,16 @@ static void disconnect_slow(struct worker *worker) {
     }
 }
 
-/* Whether the pushes of the connection, which is at home, can be part of a burst. */
+/* Whether the connection, which is the worker's, is receiving a burst. */
 static bool is_receiver(const struct connection *connection) {
-    return is_subject(connection) &&
-           (client_gets_pushes(connection) || connection->push_run.reply != NULL);
+    return is_subject(connection) && shared_pushes_has_run(connection) &&
+           connection_output_bytes(connection) + reply_bytes(&connection->deferred) >=
+               CONNECTION_OUTPUT_CHECK_BYTES;
 }
 
-/* Whether the burst exceeds its limit, if the other workers have as many receivers as this one. */
+/* Whether the current bursts exceed their limit. */
 static bool burst_is_too_large(const struct worker *worker) {
-    uint64_t own_bytes = 0;
-    LIST_FOR_EACH(link, &worker->connections) {
-        const struct connection *connection = LIST_ENTRY(link, struct connection, link);
-        own_bytes += is_receiver(connection) ? shared_pushes_own_bytes(connection) : 0;
-    }
-    return shared_pushes_bytes(worker) + own_bytes * worker->node->worker_count >
-           overflow_burst_bytes_max(worker->node);
+    return shared_pushes_bytes(worker) > overflow_burst_bytes_max(worker->node);
 }
 
 /* Disconnects some of the worker's largest receivers. Returns false if it has no large one. */
@@ -404,10 +399,8 @@ static bool disconnect_receivers(struct worker *worker) {
     uint64_t sum = 0;
     LIST_FOR_EACH(link, &worker->connections) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
-        const size_t bytes = is_receiver(connection) ? connection_memory_bytes(connection) : 0;
-        if (bytes != 0 &&
-            connection_output_bytes(connection) + reply_bytes(&connection->deferred) >=
-                CONNECTION_OUTPUT_CHECK_BYTES) {
+        if (is_receiver(connection)) {
+            const size_t bytes = connection_memory_bytes(connection);
             victims_offer(&receivers, &(struct victim){connection, .bytes = bytes});
             sum += bytes;
         }

@@ -60,9 +60,8 @@ bool overflow_applies_to(const struct connection *connection);
 void overflow_review(struct worker *worker, bool has_grown);
 /* The same for a burst of pushes within one tick, from a script, a transaction or another worker's
  * backlog. No key is evicted meanwhile, so slow clients are disconnected at twice the allowance
- * even in a cache. No socket is written either, so any receiver may be disconnected above
- * overflow_burst_bytes_max(). May be called inside a command, and for another worker under a
- * stop. */
+ * even in a cache. No socket is written either, so any receiver may be disconnected if the burst is
+ * too large. May be called inside a command, and for another worker under a stop. */
 void overflow_check_pushes(struct worker *worker);
 
 /* Sets worker.hold_cause for a request that waits for memory, and arranges its next try. */

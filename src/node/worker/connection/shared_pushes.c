@@ -22,14 +22,15 @@ struct shared_blocks {
     struct mutex mutex; /* guards the buckets */
     uint64_t secret;
     uint32_t worker_count;
-    atomic_size_t bytes;
+    atomic_size_t bytes; /* of the blocks */
+    /* By worker: how much pushes have enlarged the buffers of its connections in this tick. */
+    atomic_size_t grown_bytes[KEYSPACE_STORES_MAX];
     struct shared_block *buckets[BUCKETS];
 };
 
 /* ---- the table ---- */
 
-/* Returns a new block with the text, and counts it as pushed. Returns NULL if there is no
- * memory. */
+/* Returns a new block with the text, which counts as pushed, or NULL if there is no memory. */
 static struct block *block_of(struct worker *worker, struct span text) {
     struct block *block = block_try_new(text.length);
     if (block != NULL) {
@@ -66,7 +67,18 @@ struct block *shared_pushes_block(struct worker *worker, struct span text) {
 }
 
 size_t shared_pushes_bytes(const struct worker *worker) {
-    return atomic_load(&worker->shared_blocks->bytes);
+    size_t bytes = atomic_load(&worker->shared_blocks->bytes);
+    for (uint32_t i = 0; i < worker->node->worker_count; i++) {
+        bytes += atomic_load(&worker->shared_blocks->grown_bytes[i]);
+    }
+    return bytes;
+}
+
+/* Records that a buffer of one of the worker's connections has changed its capacity. */
+static void note_capacity(const struct worker *worker, size_t old_bytes, size_t new_bytes) {
+    atomic_size_t *grown = &worker->shared_blocks->grown_bytes[worker->index];
+    const size_t sum = atomic_load(grown) + new_bytes;
+    atomic_store(grown, sum > old_bytes ? sum - old_bytes : 0);
 }
 
 /* Removes the blocks that only the table holds, and those of `author`, which may be NULL. */
@@ -93,7 +105,11 @@ void shared_pushes_sweep(struct worker *worker) {
 }
 
 void shared_pushes_settle(struct worker *worker) {
-    if (shared_pushes_bytes(worker) == 0) {
+    atomic_size_t *grown = &worker->shared_blocks->grown_bytes[worker->index];
+    if (atomic_load(grown) != 0) {
+        atomic_store(grown, 0);
+    }
+    if (atomic_load(&worker->shared_blocks->bytes) == 0) {
         return;
     }
     bool is_delivered = true;
@@ -131,8 +147,10 @@ static size_t capacity_of(const struct reply *reply) {
     return reply->buffer.capacity + reply->blocks_capacity * sizeof(*reply->blocks);
 }
 
-size_t shared_pushes_own_bytes(const struct connection *connection) {
-    return capacity_of(&connection->reply) + capacity_of(&connection->deferred);
+void shared_pushes_forget(const struct connection *connection) {
+    if (shared_pushes_has_run(connection)) {
+        note_capacity(connection->home, capacity_of(connection->push_run.reply), 0);
+    }
 }
 
 /* Any other output between two pushes ends the run. */
@@ -187,6 +205,9 @@ void shared_pushes_end(struct connection *connection) {
     run->end_bytes = reply_bytes(reply);
     const size_t capacity = capacity_of(reply);
     connection_pushed(connection);
+    if (capacity != run->capacity) {
+        note_capacity(connection->home, run->capacity, capacity);
+    }
     client_eviction_note_pushes(connection->home,
                                 capacity > run->capacity ? capacity - run->capacity : 0);
 }

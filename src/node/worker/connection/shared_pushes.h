@@ -34,6 +34,11 @@ static inline void shared_pushes_end_run(struct connection *connection) {
     connection->push_run.reply = NULL;
 }
 
+/* Whether the connection has pushes that no gate has seen yet. */
+static inline bool shared_pushes_has_run(const struct connection *connection) {
+    return connection->push_run.reply != NULL;
+}
+
 /* If a shared run begins at `mark`, which is between two replies, initializes `pushes` with a plain
  * copy of the run and returns true. The caller frees the copy. reply_skip() passes a whole run. */
 bool shared_pushes_expand(const struct reply *reply, struct reply_mark mark, struct reply *pushes);
@@ -41,10 +46,11 @@ bool shared_pushes_expand(const struct reply *reply, struct reply_mark mark, str
 /* Returns a reference to a block with this text, which is from the table if possible. Returns NULL
  * if there is no memory. */
 struct block *shared_pushes_block(struct worker *worker, struct span text);
-/* Returns the memory of the blocks in the table. */
+/* Returns the memory of the current bursts: the blocks in the table, and the growth that pushes
+ * have caused in the receivers' own buffers during each worker's current tick. Any thread. */
 size_t shared_pushes_bytes(const struct worker *worker);
-/* Returns the memory of the connection's latest pushes, except for their blocks. */
-size_t shared_pushes_own_bytes(const struct connection *connection);
+/* Subtracts the buffer of a connection that is about to be evicted from that memory. */
+void shared_pushes_forget(const struct connection *connection);
 /* Frees the blocks that only the table holds. */
 void shared_pushes_sweep(struct worker *worker);
 /* The same at the end of a tick. Unless a worker has yet to deliver a burst, the blocks that this

@@ -15,8 +15,8 @@
 
 /* A post is closed at this size. The target can then free a burst in parts as it delivers it. */
 #define POST_BYTES ((size_t)32 * 1024)
-/* Posts may fill this much of the limit on a burst. Their delivery needs the rest. */
-#define BURST_PERCENT 70
+/* Changed keys may fill this fraction of the limit on a burst, because each target copies them. */
+#define BROADCAST_BURST_PART 2
 
 /* In the buffer: this, then the channel, then the text. */
 struct notice_header {
@@ -148,20 +148,31 @@ static bool may_send(struct notices *target, size_t bytes) {
     return false;
 }
 
-/* Moves the notices of a full post into a block, which equal posts for other targets share. */
-static void post_close(struct worker *worker, struct notices_post *post) {
-    post->block = shared_pushes_block(worker, buffer_span(&post->bytes));
-    worker->notices->has_closed = true;
-    if (post->block != NULL) {
-        buffer_free(&post->bytes);
-    }
-}
-
 /* Whether the notices of a running command may be delivered before it ends. The other kinds can be
  * added during a delivery, which must not be entered again. */
 static bool may_exchange(const struct node *node, enum notice kind) {
     return (kind == NOTICE_MESSAGE || kind == NOTICE_MONITOR_LINE || kind == NOTICE_BROADCAST) &&
            node->store_options->maxmemory != 0 && node_is_stopped(node);
+}
+
+/* Moves the notices of a full post into a block, which equal posts for other targets share. A post
+ * that is delivered at once needs no block, which would stay in the table until the tick ends. */
+static void post_close(struct worker *worker, struct notices_post *post, enum notice kind) {
+    worker->notices->has_closed = true;
+    if (!may_exchange(worker->node, kind)) {
+        post->block = shared_pushes_block(worker, buffer_span(&post->bytes));
+    }
+    if (post->block != NULL) {
+        buffer_free(&post->bytes);
+    }
+}
+
+/* Whether the burst has no memory left for a notice of this kind. Subscribers would not learn of a
+ * lost PUBLISH, so only its delivery is limited. */
+static bool burst_is_full(const struct worker *worker, enum notice kind) {
+    const uint64_t part = kind == NOTICE_BROADCAST ? BROADCAST_BURST_PART : 1;
+    return kind != NOTICE_PUBLISH && kind != NOTICE_SPUBLISH &&
+           shared_pushes_bytes(worker) > overflow_burst_bytes_max(worker->node) / part;
 }
 
 void notices_add(struct worker *worker, uint64_t targets, enum notice kind, struct span channel,
@@ -172,9 +183,7 @@ void notices_add(struct worker *worker, uint64_t targets, enum notice kind, stru
         .text_length = text.length,
     };
     struct notices *own = worker->notices;
-    const bool is_full =
-        own->has_closed &&
-        shared_pushes_bytes(worker) > overflow_burst_bytes_max(worker->node) / 100 * BURST_PERCENT;
+    const bool is_full = own->has_closed && burst_is_full(worker, kind);
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
         if ((targets >> i & 1) == 0 || i == worker->index) {
             continue;
@@ -198,7 +207,7 @@ void notices_add(struct worker *worker, uint64_t targets, enum notice kind, stru
         buffer_append_span(&post->bytes, text);
         worker->has_leaving = true;
         if (UNLIKELY(post->bytes.length >= POST_BYTES)) {
-            post_close(worker, post);
+            post_close(worker, post, kind);
         }
     }
     if (UNLIKELY(own->has_closed) && may_exchange(worker->node, kind)) {

@@ -8,7 +8,7 @@
  * With maxmemory and under a stop, a burst is delivered while it is still growing.
  *
  * A worker that is slow to take its mail is told of no more than NOTICES_BYTES_MAX bytes at a time.
- * With maxmemory, a burst is also limited by overflow_burst_bytes_max().
+ * With maxmemory, a burst of any kind but PUBLISH is also limited by overflow_burst_bytes_max().
  * What is beyond that is lost, and all of its connections that would have been told of that kind
  * are closed, as those that read too slowly are: no receiver ever misses a line without knowing.
  * Clients that cache are told to drop everything instead. Lost messages of PUBLISH are only logged,
