@@ -19,12 +19,13 @@ struct shared_block {
 };
 
 struct shared_blocks {
-    struct mutex mutex; /* guards the buckets */
+    struct mutex mutex; /* guards the buckets and `latest` */
     uint64_t secret;
     uint32_t worker_count;
     atomic_size_t bytes; /* of the blocks */
     /* By worker: how much pushes have enlarged the buffers of its connections in this tick. */
     atomic_size_t grown_bytes[KEYSPACE_STORES_MAX];
+    struct block *latest[KEYSPACE_STORES_MAX]; /* by worker: one of the table's blocks, or NULL */
     struct shared_block *buckets[BUCKETS];
 };
 
@@ -41,9 +42,24 @@ static struct block *block_of(struct worker *worker, struct span text) {
     return block;
 }
 
+/* Returns a reference to the worker's latest block if it has this text, or else NULL. The receivers
+ * of a push ask for the same text in a row, and comparing it costs much less than hashing it. */
+static struct block *hold_latest(const struct worker *worker, struct span text) {
+    struct shared_blocks *table = worker->shared_blocks;
+    mutex_lock(&table->mutex);
+    struct block *block = table->latest[worker->index];
+    block = block != NULL && span_equal(block_span(block), text) ? block_hold(block) : NULL;
+    mutex_unlock(&table->mutex);
+    return block;
+}
+
 struct block *shared_pushes_block(struct worker *worker, struct span text) {
     if (worker->node->store_options->maxmemory == 0) {
         return block_of(worker, text);
+    }
+    struct block *block = hold_latest(worker, text);
+    if (block != NULL) {
+        return block;
     }
     struct shared_blocks *table = worker->shared_blocks;
     const uint64_t hash = hash_bytes(text, table->secret);
@@ -53,14 +69,14 @@ struct block *shared_pushes_block(struct worker *worker, struct span text) {
            ((*place)->hash != hash || !span_equal(block_span((*place)->block), text))) {
         place = &(*place)->next;
     }
-    struct block *block = *place != NULL ? (*place)->block : block_of(worker, text);
+    block = *place != NULL ? (*place)->block : block_of(worker, text);
     if (*place == NULL && block != NULL) {
         *place = memory_alloc(sizeof(**place));
         **place = (struct shared_block){.block = block, .hash = hash, .author = worker};
         atomic_fetch_add(&table->bytes, block_occupied_bytes(block));
     }
     if (block != NULL) {
-        block_hold(block);
+        table->latest[worker->index] = block_hold(block);
     }
     mutex_unlock(&table->mutex);
     return block;
@@ -84,6 +100,7 @@ static void note_capacity(const struct worker *worker, size_t old_bytes, size_t 
 /* Removes the blocks that only the table holds, and those of `author`, which may be NULL. */
 static void remove_blocks(struct shared_blocks *table, const struct worker *author) {
     mutex_lock(&table->mutex);
+    memset(table->latest, 0, sizeof(table->latest));
     for (size_t i = 0; i < BUCKETS && atomic_load(&table->bytes) != 0; i++) {
         for (struct shared_block **place = &table->buckets[i]; *place != NULL;) {
             struct shared_block *entry = *place;
