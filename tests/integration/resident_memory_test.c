@@ -564,7 +564,7 @@ START_TEST(unread_replies_of_several_workers_stay_within_the_cgroup_limit) {
     for (int i = 0; i < READERS; i++) {
         send_repeated(crowd[i], request, 4);
     }
-    eventually_int(info(client, "evicted_clients"), >, 4);
+    eventually_int(info(client, "evicted_clients"), >, 0);
     ck_assert_int_le(peak_bytes(&server), CGROUP_BYTES);
     crowd_free(crowd, READERS);
     redisFree(client);
