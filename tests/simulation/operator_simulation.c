@@ -1010,6 +1010,56 @@ static void drill_with_a_stopped_node(struct run *run) {
     recovers(run, "the original returns, even while the drill runs");
 }
 
+/* Whether a recovery has fenced both shard mates of the node. */
+static bool has_fenced_mates(const struct node *node) {
+    bool is_fenced = true;
+    for (size_t i = 1; i < COPIES; i++) {
+        const struct node *mate = mate_of(node, i);
+        is_fenced &= mate->member != NULL && member_recovery_fence(mate->member) != NULL;
+    }
+    return is_fenced;
+}
+
+/* Recovers one node after an outage, so without a witness. The other two revive the old cluster,
+ * and are fenced. Then either side restarts, and the survivor may get a new address. */
+static void restart_after_a_fence(struct run *run) {
+    struct world *world = run->world;
+    if (!forms(run, COPIES)) {
+        return;
+    }
+    struct node *node = any_member(run);
+    for (size_t i = 0; i < COPIES; i++) {
+        world_stop(&world->nodes[i], false);
+        world->nodes[i].has_own_history = true;
+    }
+    world->is_split = world->is_overridden = true;
+    restart_soon(node);
+    pass(world, 4000);
+    recover_clone(node);
+    restart_soon(mate_of(node, 1));
+    restart_soon(mate_of(node, 2));
+    pass(world, 10000);
+    set_isolated(node, false);
+    AWAIT(world, has_fenced_mates(node), "a recovery after an outage fences the old nodes");
+    for (uint64_t round = 0; round < 3 && world->broken == NULL; round++) {
+        pass(world, 1000);
+        if ((world->seed + round) % 3 == 0) {
+            restart_soon(node);
+            node->subnet = (unsigned)world_below(world, 2);
+            pass(world, 10000);
+        }
+        restart_soon(mate_of(node, 1));
+        restart_soon(mate_of(node, 2));
+        for (uint64_t turn = 0; turn < 800 && world->broken == NULL; turn++) {
+            world_turn(world);
+            world_that(world,
+                       !world_may_serve(mate_of(node, 1)) && !world_may_serve(mate_of(node, 2)),
+                       "a fenced node does not serve after a restart");
+        }
+        AWAIT(world, has_fenced_mates(node), "a recovery fences the same nodes again");
+    }
+}
+
 /* ---- one list, one cluster ---- */
 
 static void delete_the_cluster_directory(struct run *run) {
@@ -1351,6 +1401,7 @@ static bool run_seed(uint64_t seed, void *totals) {
         reconnect_before_an_election,
         reassign_a_replica_and_back,
         drill_with_a_stopped_node,
+        restart_after_a_fence,
     };
     bool has_passed = true;
     for (size_t i = 0; i < sizeof(scenarios) / sizeof(*scenarios); i++) {

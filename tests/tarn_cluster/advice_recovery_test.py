@@ -99,6 +99,28 @@ class OldNodes(advice.Scenarios):
         for node in old:
             eventually(lambda node=node: ask_at(ports[node][0], "GET", "lock") == b"recovered")
 
+    def test_old_nodes_are_fenced_again_after_restarts(self) -> None:
+        *old, left = self.create(3, TIMEOUT)
+        eventually(lambda: all(node.info("tarn_cluster_voters") == "3" for node in self.running))
+        self.lose(*old, left)
+        left.start()    # The new process is no witness of the old cluster's failure.
+        self.follow("permanently lost", kind=Trouble.NO_MAJORITY, at=left)
+        left.kill()
+        for node in old:
+            node.start()
+        eventually(lambda: all(b"fail " in node.ask("CLUSTER", "NODES") for node in old))
+        left.start()
+        for restarted in (old, [left, *old]):
+            eventually(lambda: all(map(is_fenced, old)))
+            self.assertIn("is fenced", self.check(old[0])[0])
+            self.lose(*restarted)
+            for node in restarted:
+                node.start()
+        eventually(lambda: all(map(is_fenced, old)))
+        for node in old:
+            self.expect_no_keys(node)
+        self.follow("then run", kind=Trouble.TWO_CLUSTERS, at=old[1])
+
     def split_shards(self) -> Tuple[List[Machine], List[Machine]]:
         """Recovers two shards from one replica of each. Returns the fenced old nodes, and the recovered ones."""
         nodes = self.create(6, TIMEOUT, shards=2)

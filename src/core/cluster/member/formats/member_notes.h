@@ -16,11 +16,15 @@
 enum note_key {
     NOTE_STANDING = 0,   /* peers/peers_provisional.c */
     NOTE_WITNESS = 1,    /* identity/member_recovery.c */
+    NOTE_FENCED = 2,     /* the first of NOTE_FENCED_COUNT keys: identity/member_recovery.c */
     NOTE_FORK = 8,       /* config/member_salvage.h */
     NOTE_SALVAGE = 9,    /* likewise */
     NOTE_RESETS = 10,    /* likewise */
     NOTE_TIMELINE = 128, /* the first of TIMELINE_MARKS_MAX keys: identity/timeline.h */
 };
+
+/* A group remembers this many recovered groups that have fenced it. */
+#define NOTE_FENCED_COUNT 4
 
 /* NOTE_FORK, NOTE_SALVAGE and NOTE_RESETS repeat for this many ancestors of a group. */
 #define NOTE_ANCESTORS_MAX 8

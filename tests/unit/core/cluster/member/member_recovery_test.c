@@ -466,6 +466,36 @@ START_TEST(a_report_that_also_lists_a_running_member_fences_nobody) {
 }
 END_TEST
 
+START_TEST(a_stored_verdict_lasts_until_a_clone_is_recognized) {
+    recover_after_a_restart(false, 0);
+    isolate(2, 3, true);
+    world_start(&nodes[0]);
+    world_start(&nodes[1]);
+    pass_ms(LONG_MS);
+    isolate(2, 3, false);
+    AWAIT(is_fenced(&nodes[0]) && is_fenced(&nodes[1]));
+    pass_ms(500);
+    if (_i) {
+        const struct node *leader = &nodes[world_status(&nodes[1]).is_leader];
+        struct buffer body = BUFFER_EMPTY;
+        put_report(&body);
+        put_entry(&body, leader);
+        member_recovery_received(leader->member, member_node_find(leader->member, &nodes[2].id),
+                                 &(struct member_message){.bytes = buffer_span(&body)});
+        buffer_free(&body);
+        pass_ms(500);
+    }
+    for (size_t i = 0; i < 2; i++) {
+        world_stop(&nodes[i], false);
+        world_start(&nodes[i]);
+    }
+    pass_ms(LONG_MS);
+    expect_lasting(!_i);
+    ck_assert(!raft_id_equal(&nodes[0].group, &nodes[2].group));
+    end();
+}
+END_TEST
+
 START_TEST(a_truncated_report_or_fence_is_ignored) {
     split();
     struct buffer body = BUFFER_EMPTY;
@@ -505,6 +535,7 @@ int main(void) {
         either_merge_ends_the_fence_and_only_the_winner_serves,
         a_drill_fences_nobody_if_the_original_stops_before_the_first_contact,
         a_truncated_report_or_fence_is_ignored,
+        a_stored_verdict_lasts_until_a_clone_is_recognized,
         a_restarted_survivor_fences_only_nodes_that_were_lost_in_the_same_outage,
         a_node_that_outlived_a_moved_survivor_joins_it_only_on_request,
     };

@@ -5,6 +5,7 @@
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/formats/member_notes.h"
+#include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/store/features.h"
 
@@ -52,6 +53,7 @@ struct verdict {
     size_t elsewhere;    /* have another address, and had failed before this node lost its leader */
     bool is_clone;       /* invariant 3 */
     bool may_be_a_clone; /* invariant 5 */
+    bool is_real;        /* invariant 5 or 7 allows a fence */
 };
 
 /* ---- messages ---- */
@@ -169,6 +171,43 @@ static bool lacks_leader(const struct member *member) {
     return member->lost_ms != 0 && member->now_ms - member->lost_ms >= member->timing.failed_ms;
 }
 
+/* Returns the number that stands for a recovered group in NOTE_FENCED. It is never 0. */
+static uint64_t fencer_of(const struct report *report) {
+    return bytes_load_u64(report->recovered.bytes) | 1;
+}
+
+/* Whether the reporting group has fenced this node's group before (invariant 7). */
+static bool has_fenced_before(const struct member *member, const struct report *report) {
+    struct note notes[NOTE_FENCED_COUNT];
+    notes_read(&member->state, NOTE_FENCED, notes, NOTE_FENCED_COUNT);
+    bool is_noted = false;
+    for (size_t i = 0; i < NOTE_FENCED_COUNT; i++) {
+        is_noted |= notes[i].minor == fencer_of(report);
+    }
+    return is_noted;
+}
+
+/* Proposes to remember the reporting group in place of the oldest one, or to forget it. A note has
+ * a sequence number, and the group or 0. The next report repeats a lost proposal. */
+static void remember_fence(struct member *member, const struct report *report, bool has_fenced) {
+    if (!member_leads(member) || has_fenced_before(member, report) == has_fenced) {
+        return;
+    }
+    struct note notes[NOTE_FENCED_COUNT];
+    notes_read(&member->state, NOTE_FENCED, notes, NOTE_FENCED_COUNT);
+    struct note note = {.minor = has_fenced ? fencer_of(report) : 0};
+    unsigned target = 0;
+    for (unsigned i = 0; i < NOTE_FENCED_COUNT; i++) {
+        note.major = notes[i].major >= note.major ? notes[i].major + 1 : note.major;
+        if (has_fenced ? notes[i].major < notes[target].major
+                       : notes[i].minor == fencer_of(report)) {
+            target = i;
+        }
+    }
+    const struct member_entry entry = note_entry(&member->state, NOTE_FENCED + target, note);
+    (void)member_submit(member, &entry);
+}
+
 /* Adds one former member to the verdict on a report. */
 static void judge_member(struct member *member, const struct report *report,
                          const struct report_entry *entry, struct verdict *verdict) {
@@ -191,7 +230,7 @@ static void judge_member(struct member *member, const struct report *report,
         has_moved || ((report->flags & REPORT_IS_WITNESSED) == 0 && !was_lost_in_outage);
 }
 
-/* Applies invariants 2, 3 and 5 to a report. A node that the old cluster has removed does not
+/* Applies invariants 2, 3, 5 and 7 to a report. A node that the old cluster has removed does not
  * count, because its disk may have been kept for a drill. */
 static struct verdict judge(struct member *member, const struct report *report) {
     struct verdict verdict = {.is_clone =
@@ -205,10 +244,13 @@ static struct verdict judge(struct member *member, const struct report *report) 
         }
     }
     verdict.may_be_a_clone |= verdict.is_clone;
+    verdict.is_real = verdict.former > 0 && !verdict.is_clone &&
+                      (!verdict.may_be_a_clone || has_fenced_before(member, report));
     return verdict;
 }
 
-/* Records whether a report that has just arrived may come from a drill, and warns of that. */
+/* Records whether a report that has just arrived may come from a drill, and warns of that. An
+ * earlier fence suppresses the warning, but is no reason to join, which cannot be undone. */
 static void note_doubts(struct member *member, const struct member_node *sender,
                         const struct report *report) {
     struct member_recovery *recovery = member->recovery;
@@ -226,10 +268,10 @@ static void note_doubts(struct member *member, const struct member_node *sender,
                    "Cluster %s was recovered from a copy of a running node's data directory. This "
                    "cluster keeps serving. Stop the copy, or block its cluster bus.",
                    map_id_format(group, report->recovered.bytes));
-    } else if (is_doubted && member->now_ms >= recovery->doubted_until_ms) {
+    } else if (!verdict.is_real && member->now_ms >= recovery->doubted_until_ms) {
         member_say(member, MEMBER_WARNING, "%s.", doubted);
     }
-    if (is_doubted) {
+    if (!verdict.is_real) {
         recovery->doubted_until_ms = member->now_ms + FENCE_TIMEOUTS * member->timing.failed_ms;
     }
 }
@@ -251,11 +293,13 @@ static void fence_extend(struct member *member, uint64_t duration_ms) {
     }
 }
 
-/* Fences the old cluster if the report shows that a real recovery has replaced it. */
+/* Fences the old cluster if the report shows that a real recovery has replaced it, and keeps that
+ * verdict for later restarts. */
 static void decide(struct member *member, const struct report *report) {
     const struct verdict verdict = judge(member, report);
-    if ((report->flags & REPORT_SERVES) != 0 && !verdict.may_be_a_clone && verdict.former > 0 &&
+    if ((report->flags & REPORT_SERVES) != 0 && verdict.is_real &&
         verdict.missing == verdict.former) {
+        remember_fence(member, report, true);
         fence_extend(member, FENCE_TIMEOUTS * member->timing.failed_ms);
         for (uint16_t i = 0; i < member->state.map->nodes_count; i++) {
             const struct member_node *node = member_node_at(member, i);
@@ -380,6 +424,8 @@ void member_recovery_received(struct member *member, const struct member_node *n
             buffer_clear(&recovery->report);
             buffer_append_span(&recovery->report, message->bytes);
             recovery->report_ms = member->now_ms;
+        } else {
+            remember_fence(member, &report, false);
         }
         return;
     }

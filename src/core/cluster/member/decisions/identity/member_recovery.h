@@ -27,6 +27,8 @@
  *     it reaches no majority. It does not join at all if it has recognized a clone, has seen its
  *     own cluster work beside the drill, or finds all former members both failed and at new
  *     addresses. CLUSTER MEET overrules all that.
+ *  7. A recovered cluster that has caused a fence is exempt from invariant 5 from then on, until a
+ *     clone is recognized in it. The old leader records that in a note of its group.
  *
  * The bytes of a MEMBER_RECOVERY message begin with its type (1).
  *   TYPE  NAME    BODY
