@@ -238,6 +238,9 @@ class OldNodes(advice.Scenarios):
         original.start()
         eventually(lambda: original.info("master_link_status") == "up")
         self.expect_service([*production, original])
+        clone.start("cluster-secret right")
+        eventually(lambda: "same ID" in clone.info("tarn_cluster_weakness"))
+        self.assertIn(f"{clone.address} has the same ID", self.tool("check", "--node", clone, status=1))
         clone.kill()
         self.verify()
 

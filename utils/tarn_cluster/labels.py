@@ -25,11 +25,13 @@ def _rows(node: Node) -> Dict[str, Dict[str, str]]:
 
 
 def assign_names(nodes: Mapping[str, Node]) -> None:
-    """Sets the name of each node that some node's cluster-peers lists. The lists differ while a cluster grows."""
+    """Sets the name of each node that some node's cluster-peers lists. The lists differ while a cluster grows.
+    A fenced node that was asked directly keeps that address: it may be a clone, whose name leads to the original."""
     for witness in nodes.values():
         for node_id, row in _rows(witness).items():
-            if row.get("name") and node_id in nodes:
-                nodes[node_id].name = row["name"]
+            node = nodes.get(node_id)
+            if row.get("name") and node and not (node.fence and "myself" in node.flags):
+                node.name = row["name"]
 
 
 def _alphabet() -> Iterator[str]:
