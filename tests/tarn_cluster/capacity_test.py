@@ -293,6 +293,21 @@ class Verbs(Servers):
         self.assertEqual((plan.count("would evict keys"), outcome_text.count("would evict keys")), (2, 0))
         wait_until("both have joined the target", lambda: {own_row(node).primary_id for node in (source, replica)} == {own_row(target).id})
 
+    def test_a_refused_drain_names_a_primary_that_can_hold_all_slots(self) -> None:
+        source, *others = self.form(3)
+        self.fill(source)
+        for node in others:
+            self.limit(node, 4)
+        self.assertNotIn("reshard", self.tool("drain", source, "--yes", status=REFUSED))
+        # Only one of them would receive the keys, so the limit of the other one is lifted.
+        small, large = others if f"{others[0]} would evict" in self.tool("drain", source, "--yes", status=REFUSED) else others[::-1]
+        large.ask("CONFIG", "SET", "maxmemory", 0)
+        words = ("reshard", "--from", source, "--to", large, "--slots", len(own_row(source).slots))
+        for verb in ("drain", "remove"):
+            self.assertIn(" ".join(map(str, words)), self.tool(verb, source, "--yes", status=REFUSED))
+        self.tool(*words, "--yes")
+        self.assertEqual((small.ask("DBSIZE"), large.ask("DBSIZE")), (0, self.KEYS))
+
     def test_a_user_who_gets_no_estimate_of_compression_is_only_warned(self) -> None:
         target, source = self.form(2, "--value-compression", "yes")
         self.fill(source)

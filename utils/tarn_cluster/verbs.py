@@ -620,8 +620,19 @@ class Run:
         self._lacks_space = bool(shortages)
         # `config set` does not reach a node that has yet to join.
         is_joining = self.args.verb == "add" and not self._half_moved
-        capacity_plans.announce(shortages, self.say, self.args.force,
-                                "Raise the maxmemory of that node first." if is_joining else capacity_plans.memory_remedy(cluster))
+        remedy = "Raise the maxmemory of that node first." if is_joining else capacity_plans.memory_remedy(cluster)
+        if shortages and moves and self.args.verb in ("drain", "remove"):
+            remedy += self._reshard_remedy(cluster, cluster.nodes[moves[0].source])
+        capacity_plans.announce(shortages, self.say, self.args.force, remedy)
+
+    def _reshard_remedy(self, cluster: Cluster, source: Node) -> str:
+        """Returns the advice to migrate all slots of the source to one primary that can hold them, if there is one."""
+        for target in (cluster.nodes[name] for name, holder in cluster.holders({}).items() if holder.share and name != source.id):
+            moves = [*self._begun, plan.Move(source.id, target.id, source.slots)]
+            if not capacity_plans.move_shortages(cluster, capacity_plans.arrivals_of(cluster, moves, self._sizes)):
+                return (f"\nAlternatively, first migrate all slots to {target.address}, which can hold them: "
+                        + cluster.suggest("reshard", "--from", source.address, "--to", target.address, "--slots", len(source.slots)))
+        return ""
 
     def _why_not_atomic(self, cluster: Cluster) -> str:
         return "--key-by-key was specified" if self.args.key_by_key else why_not_atomic(cluster, self._half_moved)
