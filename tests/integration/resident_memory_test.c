@@ -517,6 +517,71 @@ START_TEST(too_many_changes_for_bcast_invalidate_everything) {
 }
 END_TEST
 
+/* A script's notices reach other workers while it runs if it has stopped them, as DBSIZE and a low
+ * busy-reply-threshold make it do. */
+#define READ_LONG_KEY "redis.call('EXISTS', ('k'):rep(2000))"
+#define STOP_OTHERS "if i == 0 then redis.call('DBSIZE') end "
+
+static const struct {
+    const char *options;
+    const char *listen;
+    const char *statement;
+} long_scripts[] = {
+    {"--workers 2 " LRU, "MONITOR", READ_LONG_KEY},
+    {"--workers 4 " LRU, "MONITOR", STOP_OTHERS READ_LONG_KEY},
+    {"--workers 4 --busy-reply-threshold 1 " LRU, "MONITOR", READ_LONG_KEY},
+    {"--workers 4 " LRU, "CLIENT TRACKING ON BCAST", STOP_OTHERS CHANGE_LONG_KEY},
+};
+
+START_TEST(a_long_script_with_stalled_receivers_stays_within_the_bound) {
+    struct server server = cache_start(long_scripts[_i].options);
+    redisContext *client = server_connect(&server);
+    redisContext *crowd[CLIENTS];
+    crowd_connect(&server, crowd, CLIENTS, long_scripts[_i].listen);
+    script_repeat(client, long_scripts[_i].statement, 60000);
+    ck_assert_int_le(peak_bytes(&server), CACHE_BOUND_BYTES);
+    crowd_free(crowd, CLIENTS);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+/* Each statement logs a string of this size, by copy or as a block, and keeps at most one. */
+static const struct {
+    const char *statement;
+    int size_bytes;
+} logging_scripts[] = {
+    {"redis.call('PUBLISH', 'news', v)", 10000},
+    {"redis.call('SET', KEYS[1], v)", 10000},
+    {"redis.call('SET', KEYS[1], v)", 1000000},
+};
+
+/* The script ends with an empty loop, so that other workers measure the memory meanwhile. */
+START_TEST(the_log_records_of_a_running_script_evict_no_key) {
+    struct server server = server_start("--workers 4 --maxmemory 32mb " LRU, NO_FILES, NULL);
+    struct server other = server_start("--workers 1", NO_FILES, NULL);
+    redisContext *client = server_connect(&server);
+    redisContext *replica = server_connect(&other);
+    follow(replica, server.port);
+    wait_for_link(replica, true);
+    load_run(client, (struct load){SET, 16000, VALUE_BYTES, .is_first = true});
+    EXPECT(client, ":1", "WAIT 1 0");
+    char script[512];
+    snprintf(script, sizeof(script),
+             "local v = ('v'):rep(%d) for i = 1, 6e7 / #v do %s end for i = 1, 5e7 do end",
+             logging_scripts[_i].size_bytes, logging_scripts[_i].statement);
+    redisReply *reply = redisCommand(client, "EVAL %s 1 key:0", script);
+    ck_assert(reply != NULL && reply->type == REDIS_REPLY_NIL);
+    freeReplyObject(reply);
+    eventually_int(info(replica, "slave_repl_offset"), >=, info(client, "master_repl_offset"));
+    ck_assert_int_eq(info(client, "evicted_keys"), 0);
+    redisFree(replica);
+    redisFree(client);
+    server_stop(&other);
+    server_stop(&server);
+}
+END_TEST
+
 #define CGROUP_BYTES (2 * CACHE_BYTES)
 
 /* Starts a full cache in a mock cgroup, whose directory the caller removes. */
@@ -834,6 +899,13 @@ int main(void) {
         tcase_add_test(tcase, a_large_reply_to_a_subscriber_is_no_part_of_a_burst);
         tcase_add_loop_test(tcase, too_many_changes_for_bcast_invalidate_everything, 0,
                             UNIT_COUNT(bcast_options));
+        suite_add_tcase(suite, tcase);
+        tcase = tcase_create("scripts");
+        tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
+        tcase_add_loop_test(tcase, a_long_script_with_stalled_receivers_stays_within_the_bound, 0,
+                            UNIT_COUNT(long_scripts));
+        tcase_add_loop_test(tcase, the_log_records_of_a_running_script_evict_no_key, 0,
+                            UNIT_COUNT(logging_scripts));
     }
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

@@ -4,12 +4,30 @@
 #define ARGUMENT_OVERHEAD_BYTES 16
 /* Address space is left for this many readers of the WAL, each with a copy of the batch. */
 #define READERS 2
+/* A buffer that grows gets at most this multiple of the bytes that it needs. */
+#define GROWTH_FACTOR 2
 
 /* The size of a batch. */
 struct batch_size {
     size_t bytes;
     size_t buffer_bytes; /* the part that is not in shared blocks */
 };
+
+/* A new buffer is published before it is allocated, because copying the old one can take long. */
+void batch_memory_write_growing(struct worker *worker, const struct effect_record *record) {
+    struct oplog_batch *batch = &worker->batch;
+    const struct effect *effect = &record->effect;
+    const size_t needed_bytes = batch->bytes.length + EFFECT_OVERHEAD_BYTES_MAX +
+                                record->key.length + effect->field.length +
+                                (effect->block == NULL ? effect->value.length : 0);
+    if (needed_bytes > batch->bytes.capacity) {
+        atomic_fetch_add(&worker->batch_bytes, GROWTH_FACTOR * needed_bytes);
+    }
+    if (effect_write(&batch->bytes, record)) {
+        oplog_batch_add_block(batch, effect->block);
+    }
+    worker_publish_batch(worker);
+}
 
 /* Returns the size of the worker's batch. */
 static struct batch_size size_of(const struct worker *worker) {

@@ -10,10 +10,27 @@
 #define TARN_WORKER_BATCH_MEMORY_H
 
 #include "base/headroom.h"
+#include "core/commands/effect_codec.h"
 #include "core/execute/transaction.h"
 #include "node/worker/worker.h"
 
 #define BATCH_MEMORY_OOM "OOM command not allowed: not enough memory for the log records"
+
+/* The slow path of batch_memory_write(). */
+void batch_memory_write_growing(struct worker *worker, const struct effect_record *record);
+
+/* Adds a log record to the worker's batch, and publishes any growth at once. Other workers measure
+ * the memory during a long request, and would otherwise evict keys for its log records. */
+static inline void batch_memory_write(struct worker *worker, const struct effect_record *record) {
+    struct buffer *bytes = &worker->batch.bytes;
+    const size_t record_bytes = EFFECT_OVERHEAD_BYTES_MAX + record->key.length +
+                                record->effect.field.length + record->effect.value.length;
+    if (LIKELY(record->effect.block == NULL && record_bytes <= bytes->capacity - bytes->length)) {
+        effect_write(bytes, record);
+    } else {
+        batch_memory_write_growing(worker, record);
+    }
+}
 
 /* Begins the checks for a request. The records of earlier requests do not use up its allowance. */
 static inline void batch_memory_begin(struct worker *worker) {

@@ -5,6 +5,7 @@
 #include "base/paging.h"
 #include "core/commands/effect_codec.h"
 #include "core/forwarding/flight.h"
+#include "node/worker/batch_memory.h"
 #include "node/worker/blocking.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/deadlines.h"
@@ -30,7 +31,7 @@ static void note_slot(struct worker *worker, uint16_t slot) {
 }
 
 /* Adds a log record with a very large value to the batch. The value's copy is a paged block. */
-static void write_paged(struct oplog_batch *batch, struct effect_record entry) {
+static void write_paged(struct worker *worker, struct effect_record entry) {
     struct block *block = NULL;
     if (paging_try_reserve_block(&block, entry.effect.value.length)) {
         block->length = entry.effect.value.length;
@@ -38,9 +39,7 @@ static void write_paged(struct oplog_batch *batch, struct effect_record entry) {
         entry.effect.block = block;
         entry.effect.value = block_span(block);
     }
-    if (effect_write(&batch->bytes, &entry)) {
-        oplog_batch_add_block(batch, block);
-    }
+    batch_memory_write(worker, &entry);
     block_release(block);
 }
 
@@ -69,13 +68,11 @@ static void record(void *context, const struct call *call, const struct place *p
     if (UNLIKELY(effect->value.length >= PACING_HEAVY_BYTES)) {
         worker->may_hold = true; /* The rest of this tick could fill the WAL. */
         if (effect->value.length >= PAGING_BUFFER_BYTES_MIN && effect->block == NULL) {
-            write_paged(&worker->batch, entry);
+            write_paged(worker, entry);
             return;
         }
     }
-    if (effect_write(&worker->batch.bytes, &entry)) {
-        oplog_batch_add_block(&worker->batch, effect->block);
-    }
+    batch_memory_write(worker, &entry);
 }
 
 /* Observes an effect on a replica: logs it unless the log is a copy of the primary's, and remembers

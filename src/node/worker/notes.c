@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "core/execute/secrets.h"
+#include "node/worker/batch_memory.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/monitor.h"
@@ -30,7 +31,7 @@ static void add_note(struct worker *worker, const struct note *note) {
         .slot = EFFECT_NODE_SLOT,
         .is_joined = worker->group_is_open,
     };
-    effect_write(&worker->batch.bytes, &record);
+    batch_memory_write(worker, &record);
     buffer_free(&room);
     worker->group_is_open = true;
 }

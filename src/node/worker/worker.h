@@ -405,12 +405,20 @@ static inline void worker_publish_heap(struct worker *worker) {
     }
 }
 
-/* The same for all stores that are usable for the worker, and for its thread. On that thread. */
+/* Publishes the memory of the worker's batch, which does not count toward maxmemory. The allocator
+ * may have rounded each block up by a quarter. */
+static inline void worker_publish_batch(struct worker *worker) {
+    const struct oplog_batch *batch = &worker->batch;
+    const size_t bytes = batch->bytes.capacity + batch->blocks_bytes + batch->blocks_bytes / 4;
+    atomic_store_explicit(&worker->batch_bytes, bytes, memory_order_relaxed);
+}
+
+/* Publishes the memory of the worker's usable stores, its batch and its thread. On that thread. */
 static inline void worker_publish_memory(struct worker *worker) {
     for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
         worker_publish_heap(worker->node->workers[locks_first(left)]);
     }
-    atomic_store_explicit(&worker->batch_bytes, worker->batch.bytes.capacity, memory_order_relaxed);
+    worker_publish_batch(worker);
     atomic_store_explicit(&worker->thread_bytes, memory_thread_bytes(&worker->memory),
                           memory_order_relaxed);
 }

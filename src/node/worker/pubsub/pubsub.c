@@ -7,6 +7,7 @@
 #include "base/structures/table.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/note.h"
+#include "node/worker/batch_memory.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/pubsub/field_events.h"
 #include "node/worker/pubsub/notices.h"
@@ -607,7 +608,7 @@ void pubsub_tell_replicas(struct worker *worker, enum pubsub_kind kind, struct s
     if (note_is(&record.effect)) {
         return; /* A client must not forge a note. */
     }
-    effect_write(&worker->batch.bytes, &record);
+    batch_memory_write(worker, &record);
     worker->group_is_open = true;
 }
 
