@@ -163,7 +163,9 @@ class OldNodes(advice.Scenarios):
         eventually(lambda: moved.ask("CLUSTER", "OVERRIDE"))
         eventually(lambda: "may have started from a copy" in other.log())
         eventually(lambda: "two_clusters=1" in moved.info("tarn_cluster_weaknesses"))
-        self.tool("recover", "--node", moved, "--yes")
+        # The same state occurs if `moved` is a drill, and production has no leader.
+        self.assertIn("Do not merge a drill", self.tool("recover", "--node", moved, "--yes", status=69))
+        self.tool("recover", other, "--node", moved, "--yes")
         eventually(self._is_one_cluster)
         eventually(self._has_all_data)
 

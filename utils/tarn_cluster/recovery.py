@@ -73,12 +73,17 @@ class RecoveryRun(Run):
                     self._report_users(read_cluster(node.address, self.access, counts_slots=False))
 
     def _refuse_drill(self, found: Survivors) -> None:
-        """Raises NodeError if a working cluster suspects a drill, unless the user has named a node of each cluster.
+        """Raises NodeError if old nodes suspect a drill, unless the user has named a node of each cluster.
         Neither repeating the command of a drill nor recovering production may merge the two."""
         leaders = {view.node.info.get("tarn_cluster_leader") for view in found.views if suspects_drill(view.node)} - {None, ""}
         old = [view.node for view in found.views if view.node.info.get("tarn_cluster_leader") in leaders]
-        given = {view.node.id for view in found.views} & {*found.listed, found.start_id}
-        if old and not 0 < sum(node.id in given for node in old) < len(given):
+        # Nodes without a leader may be production during an election.
+        old = old or [view.node for view in _separated(found) if found.newest.leads and _hesitates(view.node)]
+        given = [view.node for view in found.views if view.node.id in {*found.listed, found.start_id}]
+        old_ids = {node.id for node in old}
+        names_old = any(node.id in old_ids for node in given)
+        names_recovered = any(node.id not in old_ids and node.info.get("tarn_cluster_leader") for node in given)
+        if old and not (names_old and names_recovered):
             merge = suggest(old[0].address, self.access, "tarn-cluster", "recover", "RECOVERED-NODE")
             raise NodeError(either(f"the cluster of {old[0].address} is running beside a recovered cluster that may have started "
                                    "from a cloned disk, so nothing was changed", STOP_DRILL,
