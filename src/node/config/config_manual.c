@@ -125,7 +125,7 @@ void config_print_help(const char *program, struct buffer *text) {
               "  --dir DIRECTORY          store the data in this directory\n"
               "  --appendonly no          write no append-only log, so that a crash loses\n"
               "                           the writes since the last snapshot\n"
-              "  --save \"\"                take no automatic snapshots\n"
+              "  --save \"\"                take no periodic snapshots\n"
               "  --maxmemory SIZE         limit the data to a size such as 1gb or 75%\n"
               "  --maxmemory-policy NAME  at that limit, reject writes (noeviction), or\n"
               "                           evict keys (for example, allkeys-adaptive)\n"
