@@ -78,7 +78,7 @@ void member_recovery_open(struct member *member);
 void member_recovery_note_witness(const struct member *member, struct member_state *first);
 /* Runs with each heartbeat. */
 void member_recovery_beat(struct member *member);
-/* Call after a hello. Sends the node a report or the fence, without waiting for the next round. */
+/* Call after a hello, and before a welcome. Sends the node a report or the fence at once. */
 void member_recovery_greet(struct member *member, const struct member_node *node);
 /* Takes in a MEMBER_RECOVERY message of any group. Invalid bytes are ignored. */
 void member_recovery_received(struct member *member, const struct member_node *node,

@@ -53,8 +53,11 @@ static bool may_tell(struct member *member, struct member_node *node) {
     return true;
 }
 
+/* Invites a node of an absorbed group to join. After a recovery, the report goes first, because the
+ * node needs it to recognize a drill. */
 static void welcome_send(struct member *member, const struct member_node *node,
                          const struct member_absorbed *absorbed) {
+    member_recovery_greet(member, node);
     member_send(member, &node->id,
                 &(struct member_message){.kind = MEMBER_WELCOME, .welcome = *absorbed});
 }
@@ -207,10 +210,11 @@ void member_foreign_received(struct member *member, struct member_node *node,
 static void hello_received(struct member *member, struct member_node *node,
                            const struct member_message *message) {
     member_hello_received(member, node, message);
-    member_recovery_greet(member, node);
     const struct member_absorbed *absorbed = absorbed_of(member, node);
     if (absorbed != NULL) {
         welcome_send(member, node, absorbed);
+    } else {
+        member_recovery_greet(member, node);
     }
 }
 
