@@ -190,7 +190,7 @@ START_TEST(damaged_header_of_the_first_segment_is_refused) {
     place_open(&place);
     struct history history;
     write_log(&place, &history, 1, "content");
-    overwrite(&place, 30, "X");
+    overwrite(&place, 20, "X"); /* in the epoch */
     struct oplog_recovery recovery = recover(&place, &from_the_beginning, OPLOG_DAMAGED, "");
     oplog_recovery_free(&recovery);
     place_close(&place);
