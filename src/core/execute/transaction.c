@@ -21,6 +21,7 @@ void transaction_close(struct transaction *transaction) {
     transaction->commands_count = 0;
     transaction->commands_capacity = 0;
     transaction->queued_bytes = 0;
+    transaction->needs = (struct needs){0};
     transaction->behind_select = 0;
     transaction->has_selected = false;
     transaction->is_open = false;
@@ -73,10 +74,18 @@ bool transaction_queue(struct transaction *transaction, const struct queued_comm
     }
     transaction->commands[transaction->commands_count++] = copy;
     transaction->queued_bytes += queued_command_bytes(&copy);
+    needs_add(&transaction->needs, &copy);
     if (command->command->command->databases.is_selected) {
         transaction->behind_select = transaction->commands_count;
     }
     return true;
+}
+
+void transaction_refold(struct transaction *transaction) {
+    transaction->needs = (struct needs){0};
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        needs_add(&transaction->needs, &transaction->commands[i]);
+    }
 }
 
 /* Returns the index of the watched keys: a hash table with linear probing, which follows the array

@@ -4,7 +4,7 @@
 #ifndef TARN_EXECUTE_TRANSACTION_H
 #define TARN_EXECUTE_TRANSACTION_H
 
-#include "core/execute/queued_command.h"
+#include "core/execute/needs.h"
 
 #include <stdint.h>
 
@@ -33,6 +33,7 @@ struct transaction {
     uint32_t commands_count;
     uint32_t commands_capacity;
     size_t queued_bytes; /* memory that the queue takes */
+    struct needs needs;  /* of the queued commands */
     struct watched_key *watched;
     uint32_t watched_count;
     uint32_t watched_capacity;
@@ -53,6 +54,8 @@ void transaction_free(struct transaction *transaction);
 
 /* Copies a command to the queue's end. False: there is no memory for it. */
 bool transaction_queue(struct transaction *transaction, const struct queued_command *command);
+/* Computes `needs` again. The caller must do so after it has replaced queued commands. */
+void transaction_refold(struct transaction *transaction);
 /* Forgets the queue and closes; watched keys stay for the caller to drop. */
 void transaction_close(struct transaction *transaction);
 

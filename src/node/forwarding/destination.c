@@ -208,12 +208,9 @@ static bool add_transaction(struct search *search) {
     }
     bool needs_shard = false;
     bool commits = false;
-    uint32_t database = connection->database;
-    for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        const struct queued_command *queued = &transaction->commands[i];
-        needs_shard |= add_any(search, database, queued, true);
-        commits |= search->cluster->shares_config && command_reach_commits(queued);
-        database = databases_behind(connection, queued, database);
+    for (struct request_walk walk = databases_walk_queue(connection); request_walk_next(&walk);) {
+        needs_shard |= add_any(search, walk.database, walk.command, true);
+        commits |= search->cluster->shares_config && command_reach_commits(walk.command);
     }
     add_watched(search);
     /* Overrides are committed before EXEC runs, and could not be undone if it then failed. */

@@ -44,10 +44,10 @@ static void add_script(struct inlet *inlet, const struct queued_command *command
 }
 
 void forwarded_exec_add_scripts(struct inlet *inlet, const struct queued_command *command) {
-    const struct transaction *transaction = inlet->connection->transaction;
     add_script(inlet, command);
-    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
-        add_script(inlet, &transaction->commands[i]);
+    for (struct request_walk walk = databases_walk_queue(inlet->connection);
+         request_walk_next(&walk);) {
+        add_script(inlet, walk.command);
     }
 }
 
@@ -86,10 +86,6 @@ void forwarded_exec_note_watch(struct connection *connection, uint32_t inlet, st
         .slot = cluster_owning_slot(cluster, connection->database, slot_of_key(key))};
 }
 
-static bool runs_at_owner(const struct command_entry *entry) {
-    return destination_of_queued(entry) == QUEUED_AT_OWNER;
-}
-
 struct reply *forwarded_exec_begin_answers(struct connection *connection) {
     struct transaction *transaction = connection->transaction;
     transaction->answers = memory_alloc(sizeof(*transaction->answers));
@@ -124,23 +120,34 @@ static void keep_answers(struct connection *connection, const struct reply *repl
             forwarded_exec_mark_answered(connection, &transaction->commands[i]);
         }
     }
+    transaction_refold(transaction);
 }
 
-/* Counts the queued commands that only the owner has run. `reply` is the array from EXEC. */
-static void count_queue(const struct connection *connection, const struct reply *reply) {
+/* Notes the scripts that the owner has run or loaded, and counts the commands that only the owner
+ * has run. `reply` is the array from EXEC. Returns whether the front must run some commands too. */
+static bool note_queue(const struct connection *connection, const struct reply *reply) {
+    const struct node *node = connection->home->node;
     const struct transaction *transaction = connection->transaction;
     const char *header_end = memchr(reply->buffer.bytes, '\n', reply->buffer.length);
     struct reply_mark next = {.at = (size_t)(header_end - reply->buffer.bytes) + 1};
+    const bool counts = !client_counts_are_remote(connection);
+    bool needs_front = false;
     for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        const struct command_entry *entry = transaction->commands[i].command;
-        const enum queued_place place = destination_of_queued(entry);
-        if (place == QUEUED_AT_OWNER) {
+        const struct queued_command *queued = &transaction->commands[i];
+        const enum queued_place place = destination_of_queued(queued->command);
+        if (counts && place == QUEUED_AT_OWNER) {
             client_counts_add(
                 connection->home,
-                &(struct counted_reply){.command = entry, .reply = reply, .at = next.at});
+                &(struct counted_reply){.command = queued->command, .reply = reply, .at = next.at});
         }
-        next = place == QUEUED_AT_FRONT ? next : reply_skip(reply, next);
+        next = !counts || place == QUEUED_AT_FRONT ? next : reply_skip(reply, next);
+        needs_front |= place != QUEUED_AT_OWNER;
+        node->script_texts->note_run(node, queued);
+        if (strcmp(queued->command->full_name, "script|load") == 0) {
+            node->script_texts->keep(node, queued->args[2]);
+        }
     }
+    return needs_front;
 }
 
 /* Whether the reply of EXEC is the array of a transaction that has run. */
@@ -151,23 +158,10 @@ static bool has_exec_run(const struct reply *reply) {
 /* Takes the reply of EXEC. Answers as forwarded_exec_take_reply(). */
 static bool take_exec(struct inlet *inlet, const struct reply *reply) {
     struct connection *connection = inlet->connection;
-    const struct node *node = connection->home->node;
-    const struct transaction *transaction = connection->transaction;
     const struct span text = buffer_span(&reply->buffer);
     const struct span cause = buffer_span(&connection->forwarder->attempt.cause);
-    const bool has_run = has_exec_run(reply);
     inlet->has_watches = false;
-    if (has_run && !client_counts_are_remote(connection)) {
-        count_queue(connection, reply);
-    }
-    for (uint32_t i = 0; has_run && i < transaction->commands_count; i++) {
-        const struct queued_command *queued = &transaction->commands[i];
-        node->script_texts->note_run(node, queued);
-        if (strcmp(queued->command->full_name, "script|load") == 0) {
-            node->script_texts->keep(node, queued->args[2]);
-        }
-    }
-    if (has_run && transaction->commands_count > 0 && !transaction_all(connection, runs_at_owner)) {
+    if (has_exec_run(reply) && note_queue(connection, reply)) {
         keep_answers(connection, reply);
         return false;
     }

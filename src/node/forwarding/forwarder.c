@@ -526,11 +526,6 @@ static bool has_passed_gates(struct worker *worker, struct connection *connectio
     return true;
 }
 
-/* Whether a request may have changed anything if its reply is lost. */
-static bool may_write(const struct worker *worker, const struct queued_command *command) {
-    return (queued_command_flags(worker, command) & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
-}
-
 /* Whether a request needs a flight of its own. */
 static bool flies_alone(const struct request *request) {
     return (request->command->command->flags & COMMAND_BLOCKING) != 0 || is_exec(request);
@@ -582,7 +577,8 @@ static void add_stretch(struct inlet *inlet, uint32_t count) {
     for (uint32_t i = 0; i < count; i++) {
         const struct queued_command command = request_command(connection, &requests[i]);
         inlet->has_watches |= destination_is_watch(command.command);
-        inlet_add_request(inlet, &command, may_write(connection->home, &command));
+        inlet_add_request(inlet, &command,
+                          needs_has_access(connection->home, &command, ACCESS_EFFECTS));
     }
 }
 
@@ -677,10 +673,8 @@ static bool can_copy(const struct connection *connection, const struct request *
         return true;
     }
     const struct queued_command command = request_command(connection, request);
-    size_t bytes = queued_command_copied_bytes(&command);
-    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
-        bytes += queued_command_copied_bytes(&transaction->commands[i]);
-    }
+    const size_t bytes = queued_command_copied_bytes(&command) +
+                         (transaction != NULL ? transaction->needs.copied_bytes : 0);
     return headroom_fits(2 * bytes);
 }
 

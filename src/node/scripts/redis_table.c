@@ -85,12 +85,6 @@ static const struct span *read_arguments(lua_State *lua, uint32_t *count) {
     return machine->args;
 }
 
-/* PFCOUNT reads, but it may refresh the count that is cached in its key. */
-static bool may_write(const struct command *command) {
-    return (command->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0 ||
-           (command->keys[0].flags & KEY_RW) != 0;
-}
-
 /* Why no script may call the command, or NULL. */
 static const char *find_refusal(const struct command_entry *entry, uint32_t args_count) {
     if (entry == NULL) {
@@ -112,7 +106,8 @@ static bool admit(const struct script_run *run, const struct queued_command *com
         if (!admission_for_user(run->worker, run->connection, command)) {
             return false;
         }
-        if (LIKELY(!run->is_read_only || !may_write(command->command->command))) {
+        const struct command *row = command->command->command;
+        if (LIKELY(!run->is_read_only || needs_access(row, row->flags) == 0)) {
             return true;
         }
         refusal = "ERR Write commands are not allowed from read-only scripts.";

@@ -69,12 +69,6 @@ static void choose_view(const struct plan_command *planned, enum way way,
     }
 }
 
-/* Whether the command may change data. */
-static bool may_write(const struct plan *plan, const struct plan_command *planned) {
-    const unsigned flags = queued_command_flags(plan->connection->home, &planned->command);
-    return (flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
-}
-
 /* Whether a command before this one may have changed one of its keys. `written` is by key. */
 static bool follows_write(const struct carrying *carrying, uint32_t command, const bool *written) {
     const struct mentions *mentions = &carrying->mentions;
@@ -105,7 +99,8 @@ static void choose_own_ways(struct carrying *carrying) {
             carrying->ways[i] =
                 has_flushed || follows_write(carrying, i, written) ? WAY_SCRATCH : way_of(planned);
         }
-        if (planned->merge != MERGE_FRONT && may_write(plan, planned)) {
+        if (planned->merge != MERGE_FRONT &&
+            needs_has_access(plan->connection->home, &planned->command, ACCESS_EFFECTS)) {
             mark_keys(carrying, i, written);
             has_flushed |= row_of(planned)->keys[0].flags == 0;
         }
@@ -122,7 +117,8 @@ static void choose_earlier_ways(struct carrying *carrying) {
         const struct plan_command *planned = &plan->commands[i];
         const struct command *row = row_of(planned);
         const bool has_keys = row->keys[0].flags != 0;
-        if (has_scratch && planned->merge != MERGE_FRONT && may_write(plan, planned) &&
+        if (has_scratch && planned->merge != MERGE_FRONT &&
+            needs_has_access(plan->connection->home, &planned->command, ACCESS_EFFECTS) &&
             (!has_keys || carrying->finds_keys || follows_write(carrying, i, needed))) {
             carrying->ways[i] = has_keys ? WAY_SCRATCH : WAY_FLUSH;
             plan->error = row->session != NULL || (!has_keys && row->databases.first != 0)
@@ -514,12 +510,13 @@ static void add_on_first_key(struct carrying *carrying, uint32_t index) {
 /* Adds XREAD or XREADGROUP for one of its streams, after this id. */
 static void add_on_stream(struct plan *plan, struct plan_command *planned, uint32_t first_key,
                           struct span key, struct span id) {
-    struct reply *out =
-        plan_add(plan, &(struct plan_piece){.part = plan_part_of_key(plan, planned->database, key),
-                                            .database = planned->database,
-                                            .args_count = first_key + 2,
-                                            .writes = may_write(plan, planned),
-                                            .of = planned});
+    struct reply *out = plan_add(
+        plan, &(struct plan_piece){.part = plan_part_of_key(plan, planned->database, key),
+                                   .database = planned->database,
+                                   .args_count = first_key + 2,
+                                   .writes = needs_has_access(plan->connection->home,
+                                                              &planned->command, ACCESS_EFFECTS),
+                                   .of = planned});
     for (uint32_t i = 0; i < first_key; i++) {
         reply_bulk(out, planned->command.args[i]);
         if (i > 0 && i + 2 < first_key && !span_is(planned->command.args[i - 1], "group") &&

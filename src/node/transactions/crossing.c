@@ -497,7 +497,9 @@ static bool answer_exec(struct crossing *crossing) {
             forwarded_exec_mark_answered(connection, &transaction->commands[i]);
         }
     }
-    if (!needs_front) {
+    if (needs_front) {
+        transaction_refold(transaction);
+    } else {
         struct span messages = buffer_span(&transaction->messages);
         returned_messages_pass(connection->home, connection, &messages, MESSAGE_BATCH_ALL);
         transaction_drop(connection->home, connection);

@@ -16,14 +16,9 @@ void part_rights_clear(struct part_rights *rights) {
     *rights = (struct part_rights){.is_fixed = false};
 }
 
-/* Whether the coordinator's check of the user covers everything that the command does. */
-static bool is_checked_in_advance(const struct command_entry *entry) {
-    return (entry->command->rules & RULE_RUNS_SCRIPT) == 0 && entry->command->reads_any_key == NULL;
-}
-
 void part_rights_fix(struct part_rights *rights, const struct connection *connection) {
     part_rights_clear(rights);
-    rights->is_fixed = !transaction_all(connection, is_checked_in_advance);
+    rights->is_fixed = transaction_may_need(connection, NEED_RUN_CHECKS);
     if (rights->is_fixed && (connection->flags & CONNECTION_RESTRICTED) != 0) {
         rights->user = user_copy(connection->user);
     }

@@ -78,42 +78,23 @@ static void each_slot(void *host, participation_slot_visit *visit, void *context
 
 /* ---- reads without pins ---- */
 
-#define KEYS_AT_ONCE 64
-
-/* Watches the keys of one command. False: there is no memory for them. */
-static bool watch_keys(struct session *session, uint32_t database,
-                       const struct queued_command *command) {
-    const struct command *row = command->command->command;
-    uint32_t at_once[KEYS_AT_ONCE];
-    uint32_t *indexes = at_once;
-    const int count = command_keys(row, command->args, command->args_count, indexes, KEYS_AT_ONCE);
-    if (count > KEYS_AT_ONCE) {
-        indexes = memory_alloc((size_t)count * sizeof(*indexes));
-        command_keys(row, command->args, command->args_count, indexes, count);
-    }
-    bool is_done = true;
-    for (int i = 0; i < count && is_done; i++) {
-        is_done = transaction_watch_key(session, database, command->args[indexes[i]]);
-    }
-    if (indexes != at_once) {
-        memory_free(indexes);
-    }
-    return is_done;
-}
-
 /* Watches the queue's keys, and runs the queue. */
 static void read_queue(void *host) {
     const struct stepping *stepping = host;
     struct connection *connection = stepping->connection;
     struct transaction *transaction = connection->transaction;
-    uint32_t database = connection->database;
-    for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        if (!watch_keys(stepping->session, database, &transaction->commands[i])) {
+    for (struct request_walk walk = databases_walk_queue(connection); request_walk_next(&walk);) {
+        bool has_memory = true;
+        struct key_walk keys;
+        for (key_walk_begin(&keys, walk.command); key_walk_next(&keys);) {
+            has_memory =
+                has_memory && transaction_watch_key(stepping->session, walk.database, keys.key);
+        }
+        if (!has_memory || keys.is_unknown) {
             reply_error(stepping->session->reply, TRANSACTION_WATCH_OOM);
             transaction_close(transaction);
             return;
         }
-        database = databases_behind(connection, &transaction->commands[i], database);
     }
     run_queue(stepping);
     transaction_close(transaction);

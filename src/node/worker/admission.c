@@ -275,23 +275,12 @@ bool admission_check_user(struct worker *worker, struct connection *connection,
 
 #define WRITES (COMMAND_WRITE | COMMAND_MAY_REPLICATE)
 
-/* Whether `test` holds for the command. For EXEC the test must hold for each queued command. */
-static bool holds_for(const struct connection *connection, const struct command_entry *entry,
-                      bool (*test)(const struct command_entry *entry)) {
-    return test(entry) ||
-           ((entry->command->rules & RULE_RUNS_QUEUE) != 0 && transaction_all(connection, test));
-}
-
-static bool runs_while_busy(const struct command_entry *entry) {
-    return (entry->command->flags & COMMAND_ALLOW_BUSY) != 0;
-}
-
-/* Whether a replica that lacks slots runs the command. EXEC has COMMAND_LOADING only for the sake
- * of its queue. */
-static bool runs_while_incomplete(const struct command_entry *entry) {
-    const struct command *row = entry->command;
-    return (row->rules & RULE_WHILE_INCOMPLETE) != 0 ||
-           ((row->flags & COMMAND_LOADING) != 0 && (row->rules & RULE_RUNS_QUEUE) == 0);
+/* Whether the command has this need. EXEC has it only if its queue may. */
+static bool has_need(const struct connection *connection, const struct command_entry *entry,
+                     enum need need) {
+    return (needs_of_row(entry->command) & need) != 0 &&
+           ((entry->command->rules & RULE_RUNS_QUEUE) == 0 ||
+            transaction_may_need(connection, need));
 }
 
 /* Its flags (enum command_flag). What EXEC may change, and when, follows from its queue. */
@@ -304,7 +293,7 @@ static unsigned flags_of(const struct worker *worker, const struct connection *c
     };
     unsigned flags = queued_command_flags(worker, &command);
     if ((request->command->command->rules & RULE_RUNS_QUEUE) != 0) {
-        const unsigned queued = WRITES | COMMAND_DENY_OOM | TRANSACTION_ALL_FLAGS;
+        const unsigned queued = WRITES | COMMAND_DENY_OOM | NEEDS_COMMON_FLAGS;
         flags = (flags & ~queued) | (transaction_flags(worker, connection) & queued);
     }
     return flags;
@@ -420,7 +409,7 @@ static bool refuse_as_replica(struct worker *worker, struct connection *connecti
         refusal =
             (connection->flags & CONNECTION_IN_SCRIPT) != 0 ? STALE_IN_SCRIPT : ADMISSION_CUT_OFF;
     } else if (node_has_flag(node, NODE_IS_INCOMPLETE) && (flags & COMMAND_LOADING) == 0 &&
-               !holds_for(connection, entry, runs_while_incomplete)) {
+               has_need(connection, entry, NEED_ALL_SLOTS)) {
         refusal = LOADING;
     }
     if (refusal != NULL) {
@@ -433,7 +422,8 @@ static bool refuse_as_replica(struct worker *worker, struct connection *connecti
 static bool writes_have_rule(const struct connection *connection, const struct command_entry *entry,
                              unsigned rule) {
     return (entry->command->rules & RULE_RUNS_QUEUE) != 0
-               ? transaction_writes_have_rule(connection, rule)
+               ? connection->transaction == NULL ||
+                     (connection->transaction->needs.lacked_write_rules & rule) == 0
                : (entry->command->rules & rule) != 0;
 }
 
@@ -529,32 +519,18 @@ static bool refuse_for_state(struct worker *worker, struct connection *connectio
 
 #define DOWN_FOR_WRITES ADMISSION_DOWN " and only accepts read commands"
 
-static bool needs_no_lease(const struct command_entry *entry) {
-    return !cluster_needs_lease(entry->command);
-}
-
-/* Whether the command needs the lease of a primary. EXEC needs the lease for its watched keys, or
- * for a queued command. */
-static bool needs_lease(const struct connection *connection, const struct command_entry *entry) {
-    return (entry->command->rules & RULE_RUNS_QUEUE) != 0
-               ? transaction_watches(connection) || !transaction_all(connection, needs_no_lease)
-               : cluster_needs_lease(entry->command);
+/* Whether the command needs the lease of a primary. EXEC also needs it for its watched keys. */
+static bool asks_for_lease(const struct connection *connection, const struct command_entry *entry) {
+    return has_need(connection, entry, NEED_LEASE) ||
+           ((entry->command->rules & RULE_RUNS_QUEUE) != 0 && transaction_watches(connection));
 }
 
 bool admission_queue_relies_on_lease(const struct worker *worker,
                                      const struct connection *connection) {
-    const struct transaction *transaction = connection->transaction;
-    if (transaction == NULL || transaction->commands_count == 0 ||
-        transaction_watches(connection)) {
-        return true;
-    }
-    for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        const struct command *row = transaction->commands[i].command->command;
-        if (cluster_needs_lease(row) && !cluster_reads_without_lease(worker, row)) {
-            return true;
-        }
-    }
-    return false;
+    const bool spares_reads =
+        worker->lacks_lease && worker->node->cluster->state.allows_reads_when_down;
+    return transaction_watches(connection) ||
+           transaction_may_need(connection, spares_reads ? NEED_STRICT_LEASE : NEED_LEASE);
 }
 
 /* Admits a command that needs the lease, on a primary without one. The lease may be about to begin,
@@ -869,7 +845,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     }
     const char *busy_error = node_state(worker->node)->busy_error;
     if (UNLIKELY(busy_error != NULL)) {
-        if (holds_for(connection, entry, runs_while_busy)) {
+        if (!has_need(connection, entry, NEED_IDLE)) {
             return ADMISSION_GRANTED;
         }
         admission_reject(worker, connection, entry, busy_error);
@@ -878,8 +854,8 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     if (waits_for_loading(worker, entry)) {
         return held_for(worker, WAIT_FOR_LOADING);
     }
-    if (UNLIKELY(worker->lacks_lease) && !request->is_for_node && needs_lease(connection, entry) &&
-        !node_has_flag(worker->node, NODE_IS_LOADING)) {
+    if (UNLIKELY(worker->lacks_lease) && !request->is_for_node &&
+        asks_for_lease(connection, entry) && !node_has_flag(worker->node, NODE_IS_LOADING)) {
         enum admission admission = without_lease(worker, connection, entry);
         if (admission != ADMISSION_GRANTED) {
             return admission;

@@ -1,7 +1,7 @@
 #include "node/worker/batch_memory.h"
 
-/* A generous estimate of what a log record adds to each argument of its command. */
-#define ARGUMENT_OVERHEAD_BYTES 16
+#include "node/worker/session/transactions.h"
+
 /* Address space is left for this many readers of the WAL, each with a copy of the batch. */
 #define READERS 2
 /* A buffer that grows gets at most this multiple of the bytes that it needs. */
@@ -49,37 +49,16 @@ static bool fits(const struct worker *worker, struct batch_size size) {
             headroom_has_pages(size.bytes + growth_bytes));
 }
 
-/* Adds a command's arguments to the size. The log may copy any of them, except for a large value
- * that it shares with the store. */
-static void add_arguments(struct batch_size *size, const struct queued_command *queued) {
-    for (uint32_t i = 0; i < queued->args_count; i++) {
-        const size_t bytes = queued->args[i].length + ARGUMENT_OVERHEAD_BYTES;
-        const bool is_shared = i == 2 && queued->blocks != NULL && queued->blocks[i] != NULL &&
-                               (queued->command->command->rules & RULE_SHARES_VALUE) != 0;
-        size->bytes += bytes;
-        size->buffer_bytes += is_shared ? 0 : bytes;
-    }
-}
-
-/* Returns whether the command can add log records. A script can, unless it declares otherwise. */
-static bool may_write(const struct worker *worker, const struct queued_command *queued) {
-    const unsigned flags = queued_command_flags(worker, queued);
-    const bool is_script = (queued->command->command->rules & RULE_RUNS_SCRIPT) != 0;
-    return (flags & COMMAND_WRITE) != 0 || (is_script && (flags & COMMAND_MAY_REPLICATE) != 0);
-}
-
-bool batch_memory_reserve(struct worker *worker, const struct transaction *transaction) {
+bool batch_memory_reserve(struct worker *worker, const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
     if (LIKELY(transaction->queued_bytes <= HEADROOM_SMALL_BYTES)) {
         worker->batch_allowed_bytes += transaction->queued_bytes;
         return true;
     }
+    const struct needs needs = transaction_needs(worker, connection);
     struct batch_size size = size_of(worker);
-    for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        const struct queued_command *queued = &transaction->commands[i];
-        if (may_write(worker, queued)) {
-            add_arguments(&size, queued);
-        }
-    }
+    size.bytes += needs.log_bytes;
+    size.buffer_bytes += needs.log_buffer_bytes;
     if (size.bytes > worker->batch_allowed_bytes && !fits(worker, size)) {
         return false;
     }

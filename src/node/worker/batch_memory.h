@@ -40,7 +40,7 @@ static inline void batch_memory_begin(struct worker *worker) {
 
 /* Raises the allowance by the arguments of a transaction's writes and scripts, so that only larger
  * results can be refused halfway. Returns false if those arguments do not fit. */
-bool batch_memory_reserve(struct worker *worker, const struct transaction *transaction);
+bool batch_memory_reserve(struct worker *worker, const struct connection *connection);
 
 /* The slow path of batch_memory_admit(). */
 bool batch_memory_check(struct worker *worker);

@@ -341,9 +341,8 @@ static void look_at_transfer(struct inquiry *inquiry, const struct queued_comman
  * there already. */
 static bool may_add_key(const struct worker *worker, const struct queued_command *queued) {
     const unsigned flags = queued_command_flags(worker, queued);
-    const bool writes =
-        (flags & COMMAND_WRITE) != 0 || (queued->command->command->keys[0].flags & KEY_RW) != 0;
-    return writes && (flags & COMMAND_BLOCKING) == 0;
+    return (needs_access(queued->command->command, flags) & ACCESS_KEYS) != 0 &&
+           (flags & COMMAND_BLOCKING) == 0;
 }
 
 /* Whether a cluster client sends FLUSHDB in database 0. If that database is unsharded, the command
@@ -413,14 +412,16 @@ static void look_at_all(struct inquiry *inquiry) {
         look_at_command(inquiry, asked);
         return;
     }
-    const struct transaction *transaction = inquiry->connection->transaction;
-    inquiry->database = inquiry->connection->database;
-    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
-        const struct queued_command *queued = &transaction->commands[i];
+    for (struct request_walk walk = databases_walk_queue(inquiry->connection);
+         request_walk_next(&walk);) {
         const uint32_t names = inquiry->names;
-        look_at_command(inquiry, queued);
-        inquiry->database = databases_behind(inquiry->connection, queued, inquiry->database);
-        inquiry->lacks |= inquiry->names == names ? 0 : ~privileges_of(queued->command->command);
+        inquiry->database = walk.database;
+        look_at_command(inquiry, walk.command);
+        inquiry->lacks |=
+            inquiry->names == names ? 0 : ~privileges_of(walk.command->command->command);
+    }
+    if (inquiry->connection->transaction != NULL) {
+        inquiry->database = databases_of_queue(inquiry->connection);
     }
 }
 

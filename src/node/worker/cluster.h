@@ -93,12 +93,6 @@ static inline uint16_t cluster_owning_slot(const struct cluster *cluster, uint32
     return cluster_keeps_whole(cluster, database) ? SLOT_ANCHOR : slot;
 }
 
-/* Whether the command needs the lease where the node is a primary. */
-static inline bool cluster_needs_lease(const struct command *command) {
-    return (command->flags & COMMAND_WRITE) != 0 || command->keys[0].flags != 0 ||
-           (command->rules & RULE_RUNS_QUEUE) != 0;
-}
-
 /* With cluster-allow-reads-when-down a primary without a lease answers reads: they may be stale. */
 static inline bool cluster_reads_without_lease(const struct worker *worker,
                                                const struct command *command) {

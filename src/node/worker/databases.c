@@ -1,36 +1,37 @@
 #include "node/worker/databases.h"
 
-#include "base/numbers.h"
 #include "node/worker/cluster.h"
 
 /* ---- what commands name ---- */
 
-/* Reads the number of a database. False: the connection cannot select such a database. */
-static bool parse(const struct connection *connection, struct span text, uint32_t *database) {
-    const struct keyspace *keyspace = connection->home->node->keyspace;
-    int64_t number;
-    if (!number_parse(text, &number) || number < 0 || number >= keyspace->database_count) {
-        return false;
-    }
-    *database = (uint32_t)number;
-    return *database == 0 || !keyspace_keeps_whole(keyspace, *database) ||
-           connection_sees_all_databases(connection);
+/* Returns what decides the databases that the connection can name. */
+static struct database_view view_of(const struct connection *connection) {
+    return (struct database_view){.keyspace = connection->home->node->keyspace,
+                                  .has_unsharded = connection_sees_all_databases(connection)};
+}
+
+struct request_walk databases_walk_queue(const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    return (struct request_walk){.database = connection->database,
+                                 .view = view_of(connection),
+                                 .queue = transaction == NULL ? NULL : transaction->commands,
+                                 .count = transaction == NULL ? 0 : transaction->commands_count};
+}
+
+struct request_walk databases_walk(const struct connection *connection,
+                                   const struct request *request) {
+    return (request->command->command->rules & RULE_RUNS_QUEUE) != 0
+               ? databases_walk_queue(connection)
+               : (struct request_walk){.database = connection->database,
+                                       .single = request_command(connection, request),
+                                       .count = 1};
 }
 
 uint32_t databases_named(const struct connection *connection, const struct queued_command *command,
                          uint32_t databases[2]) {
-    const struct database_spec *spec = &command->command->command->databases;
-    uint32_t count = 0;
-    for (uint32_t i = spec->first; i != 0 && i < command->args_count && count < 2; i++) {
-        if (spec->keyword != NULL && !span_is(command->args[i - 1], spec->keyword)) {
-            continue;
-        }
-        count = spec->keyword == NULL ? count : 0; /* Of several DB options the last one counts. */
-        if (!parse(connection, command->args[i], &databases[count++])) {
-            return 0;
-        }
-    }
-    return count;
+    return command->command->command->databases.first == 0
+               ? 0
+               : database_view_named(view_of(connection), command, databases);
 }
 
 uint32_t databases_highest_named(const struct connection *connection,

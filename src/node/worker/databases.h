@@ -15,13 +15,13 @@
 #ifndef TARN_WORKER_DATABASES_H
 #define TARN_WORKER_DATABASES_H
 
-#include "core/execute/queued_command.h"
-#include "core/store/keyspace.h"
+#include "core/execute/request_walk.h"
 
 #include <stdatomic.h>
 
 struct cluster;
 struct connection;
+struct request;
 struct worker;
 
 /* What workers and the cluster's thread tell each other. */
@@ -33,6 +33,12 @@ struct anchor {
     atomic_uint poorest_node;    /* likewise: the node of the map that has no more */
 };
 
+/* Returns a walk over the commands that the request runs: its own, or the queue if it is EXEC. */
+struct request_walk databases_walk(const struct connection *connection,
+                                   const struct request *request);
+/* Returns a walk over the connection's queue, which may be absent. */
+struct request_walk databases_walk_queue(const struct connection *connection);
+
 /* Returns the database that the connection is in behind the command. A SELECT that is going to be
  * refused changes nothing. */
 uint32_t databases_behind(const struct connection *connection, const struct queued_command *command,
@@ -40,8 +46,7 @@ uint32_t databases_behind(const struct connection *connection, const struct queu
 /* Returns the database for the next command that joins the connection's open MULTI. */
 uint32_t databases_of_queue(const struct connection *connection);
 
-/* Finds the databases in the arguments of SELECT, MOVE, COPY or SWAPDB, and returns how many there
- * are. Returns 0 if the command is going to refuse one of them. */
+/* database_view_named() for this connection. */
 uint32_t databases_named(const struct connection *connection, const struct queued_command *command,
                          uint32_t databases[2]);
 /* Returns the highest of these databases, or 0. */

@@ -742,25 +742,6 @@ static void answer_long_read(struct worker *worker, struct connection *connectio
 
 /* ---- requests ---- */
 
-/* What only tells of the node or the connection has no need of a quorum. */
-static bool shows_data(const struct command *row) {
-    return row->session == NULL || (row->rules & (RULE_MOVES_KEYS | RULE_RUNS_SCRIPT)) != 0 ||
-           ((row->flags & COMMAND_GATHERS) != 0 && (row->flags & COMMAND_PUBSUB) == 0);
-}
-
-static bool shows_no_data(const struct command_entry *entry) {
-    return !shows_data(entry->command);
-}
-
-/* Whether a queued command needs no wait for the whole log. run_data() notes the wait of a data
- * command, and a session command such as PING or SELECT has nothing to wait for. */
-static bool notes_own_wait(const struct command_entry *entry) {
-    const struct command *row = entry->command;
-    return (row->flags & COMMAND_GATHERS) == 0 &&
-           (row->session == NULL || ((row->flags & COMMAND_FAST) != 0 &&
-                                     (row->flags & COMMAND_PUBSUB) == 0 && !shows_data(row)));
-}
-
 /* Whether the node is a primary of a cluster, whose replies about data need its lease. A node that
  * is loading has no lease, and only runs commands that show no data, such as WATCH. */
 static inline bool serves_under_lease(const struct worker *worker) {
@@ -778,11 +759,11 @@ __attribute__((noinline)) static void note_queue_reply(const struct worker *work
     }
     const bool has_quorum = (connection->flags & CONNECTION_QUORUM) != 0;
     const bool watches = transaction_watches(connection);
-    if (!has_quorum || watches || !transaction_all(connection, notes_own_wait)) {
+    if (!has_quorum || watches || transaction_may_need(connection, NEED_WHOLE_LOG)) {
         connection->flags |= CONNECTION_FOLLOWS;
     }
     const bool runs = connection_in_multi(connection) && !connection->transaction->is_aborted;
-    if (has_quorum && runs && (watches || !transaction_all(connection, shows_no_data))) {
+    if (has_quorum && runs && (watches || transaction_may_need(connection, NEED_QUORUM))) {
         /* A transaction may read as well as write. */
         connection->flags |= CONNECTION_SHOWS_DATA | CONNECTION_READS;
     }
@@ -792,7 +773,7 @@ __attribute__((noinline)) static void note_queue_reply(const struct worker *work
  * may leave" in node/worker/README.md. Inline, because a call adds 1 % to each GET. */
 __attribute__((always_inline)) static inline void
 note_reply(const struct worker *worker, struct connection *connection, const struct command *row) {
-    if (serves_under_lease(worker) && cluster_needs_lease(row) &&
+    if (serves_under_lease(worker) && needs_lease(row) &&
         LIKELY(!cluster_reads_without_lease(worker, row))) {
         connection->flags |= CONNECTION_SERVED;
     }
@@ -800,7 +781,7 @@ note_reply(const struct worker *worker, struct connection *connection, const str
         ((row->rules & RULE_SKIPS_WAL) == 0 || !gate_may_skip(worker->node, connection))) {
         connection->flags |= CONNECTION_FOLLOWS;
     }
-    if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0) && shows_data(row)) {
+    if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0) && needs_quorum(row)) {
         connection->flags |= CONNECTION_SHOWS_DATA;
         /* A script may read as well as write. */
         if ((row->rules & RULE_RUNS_SCRIPT) != 0) {

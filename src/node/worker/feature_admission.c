@@ -20,9 +20,7 @@ static unsigned level_of(const struct connection *connection, const struct queue
         databases_highest_named(connection, queued) > 0) {
         return FEATURES_ONE_SERVER;
     }
-    return command->find_features == NULL
-               ? command->features
-               : command->find_features(queued->args, queued->args_count);
+    return needs_level(command, queued->args, queued->args_count);
 }
 
 bool feature_admission_refuse_databases(struct worker *worker, struct connection *connection,

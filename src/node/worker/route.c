@@ -1,6 +1,5 @@
 #include "node/worker/route.h"
 
-#include "base/memory.h"
 #include "core/commands/keyspace/keyspace_scan.h"
 #include "node/worker/cluster.h"
 #include "node/worker/deadlines.h"
@@ -10,36 +9,33 @@
 #include "node/worker/steps.h"
 #include "node/worker/tracking/tracking.h"
 
-#define KEYS_AT_ONCE 64
-
 /* ---- what a command needs ---- */
 
-static uint64_t stores_of(const struct node *node, const struct span *args, const uint32_t *indexes,
-                          int count) {
-    uint64_t stores = 0;
-    for (int i = 0; i < count; i++) {
-        stores |= node_store_bit(node, slot_of_key(args[indexes[i]]));
+uint64_t route_key_stores(const struct node *node, const struct queued_command *command) {
+    const struct command *row = command->command->command;
+    if (row->reads_any_key != NULL && row->reads_any_key(command->args, command->args_count)) {
+        return node_all_workers(node);
     }
-    return stores;
+    uint64_t stores = 0;
+    struct key_walk keys;
+    for (key_walk_begin(&keys, command); key_walk_next(&keys);) {
+        stores |= node_store_bit(node, keys.slot);
+    }
+    return keys.is_unknown ? node_all_workers(node) : stores;
 }
 
-uint64_t route_key_stores(const struct node *node, const struct command *command,
-                          const struct span *args, uint32_t args_count) {
-    if (command->reads_any_key != NULL && command->reads_any_key(args, args_count)) {
-        return node_all_workers(node);
+/* Returns the stores of the keys that the connection's transaction uses or watches. */
+static uint64_t stores_of_exec(const struct node *node, const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    uint64_t stores = connection_has_part(connection) ? node->remote->step_stores(connection) : 0;
+    for (uint32_t i = 0; transaction != NULL && i < transaction->watched_count; i++) {
+        stores |= node_store_bit(node, transaction->watched[i].slot);
     }
-    uint32_t indexes[KEYS_AT_ONCE];
-    int count = command_keys(command, args, args_count, indexes, KEYS_AT_ONCE);
-    if (LIKELY(count <= KEYS_AT_ONCE)) {
-        return stores_of(node, args, indexes, count);
+    for (struct request_walk walk = databases_walk_queue(connection); request_walk_next(&walk);) {
+        if (needs_reach(walk.command->command->command) == 0) {
+            stores |= route_key_stores(node, walk.command);
+        }
     }
-    uint32_t *all = memory_try_alloc((size_t)count * sizeof(*all));
-    if (all == NULL) {
-        return node_all_workers(node);
-    }
-    command_keys(command, args, args_count, all, count);
-    uint64_t stores = stores_of(node, args, all, count);
-    memory_free(all);
     return stores;
 }
 
@@ -55,15 +51,15 @@ static void to_worker(const struct worker *worker, uint32_t index, struct route 
  * whether it does. On a replica, EXEC with a script runs in a stop: node/scripts/isolation.h. */
 static bool plan_exec(const struct worker *worker, const struct connection *connection,
                       struct route *route) {
-    struct transaction_needs needs = transaction_needs(worker->node, connection);
-    route->stores = needs.stores;
-    if (needs.stop || (node_state(worker->node)->is_replica &&
-                       transaction_has_rule(connection, RULE_RUNS_SCRIPT))) {
+    const unsigned needs = connection->transaction == NULL ? 0 : connection->transaction->needs.any;
+    route->stores = stores_of_exec(worker->node, connection);
+    if ((needs & NEED_STOP) != 0 || (node_state(worker->node)->is_replica &&
+                                     transaction_has_rule(connection, RULE_RUNS_SCRIPT))) {
         route->kind = ROUTE_STOP;
-    } else if (needs.home || needs.stores == 0) {
+    } else if ((needs & NEED_HOME) != 0 || route->stores == 0) {
         to_worker(worker, connection->home->index, route);
     }
-    return needs.home;
+    return (needs & NEED_HOME) != 0;
 }
 
 /* DBSIZE and KEYS need all stores at once, so that they show one moment. The next part of PUBLISH
@@ -97,7 +93,6 @@ static bool plan(const struct worker *worker, const struct connection *connectio
                  struct request *request, struct route *route) {
     const struct node *node = worker->node;
     const struct command *command = request->command->command;
-    const struct span *args = request_args(connection, request);
     if (UNLIKELY(request_is_queued(connection, request))) {
         if (node->cluster != NULL && !cluster_serves(node->cluster, connection, request)) {
             route->stores = cluster_stores_to_queue(worker, connection, request);
@@ -124,7 +119,8 @@ static bool plan(const struct worker *worker, const struct connection *connectio
         request->tries++;
         route->kind = ROUTE_IN_STEPS;
     } else {
-        route->stores = route_key_stores(node, command, args, request->args_count);
+        const struct queued_command asked = request_command(connection, request);
+        route->stores = route_key_stores(node, &asked);
         /* A bad numkeys leaves a request without keys. Its bytes still count for the slot of its
          * first key: slot_load.h. */
         if (request->first_key != 0) {
@@ -259,7 +255,7 @@ enum route_kind route_reach(struct worker *worker, const struct queued_command *
         return (command->flags & COMMAND_FAST) != 0 && !queued->command->has_one_key ? ROUTE_HERE
                                                                                      : ROUTE_STOP;
     }
-    uint64_t stores = route_key_stores(node, command, queued->args, queued->args_count);
+    uint64_t stores = route_key_stores(node, queued);
     return locks_try(worker, stores) && applying_is_in_view(worker, stores) ? ROUTE_HERE
                                                                             : ROUTE_WAIT;
 }

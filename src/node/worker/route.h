@@ -46,10 +46,9 @@ void route_find(struct worker *worker, const struct connection *connection, stru
  * if it always needs a stop. */
 enum route_kind route_reach(struct worker *worker, const struct queued_command *queued);
 
-/* The stores (bits) of the keys in these arguments. All stores if the call may read other keys,
+/* The stores (bits) of the command's keys. All stores if the call may read other keys,
  * too, or if there is no memory to look at so many. */
-uint64_t route_key_stores(const struct node *node, const struct command *command,
-                          const struct span *args, uint32_t args_count);
+uint64_t route_key_stores(const struct node *node, const struct queued_command *command);
 
 /* The request's only key is the first one: first_key, first_slot. */
 static inline bool request_has_one_key(const struct request *request) {

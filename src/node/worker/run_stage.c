@@ -79,13 +79,13 @@ static bool log_is_full(const struct node *node) {
     return oplog_is_full(state->log) && !(state->log_gates && oplog_error(state->log) != 0);
 }
 
-static bool may_write(const struct worker *worker, const struct connection *connection,
-                      const struct request *request) {
-    const struct command_entry *entry = request->command;
-    const unsigned writes = COMMAND_WRITE | COMMAND_MAY_REPLICATE;
-    return entry != NULL && ((entry->command->flags & writes) != 0 ||
-                             (entry->command->session != NULL &&
-                              (transaction_flags(worker, connection) & writes) != 0));
+/* Whether the request, or the queue before it, may have effects. A script always may. */
+static bool has_effects(const struct worker *worker, const struct connection *connection,
+                        const struct request *request) {
+    const struct command *row = request->command != NULL ? request->command->command : NULL;
+    return row != NULL && ((needs_access(row, row->flags) & ACCESS_EFFECTS) != 0 ||
+                           (row->session != NULL &&
+                            (transaction_needs(worker, connection).access & ACCESS_EFFECTS) != 0));
 }
 
 /* Whether the request, which uses these stores, has to wait. Clients that wait for a ready key come
@@ -101,7 +101,7 @@ static bool must_hold(struct worker *worker, struct connection *connection, stru
         (overflow_holds(worker, connection) || large_replies_hold(worker, connection, request))) {
         return true;
     }
-    if (!may_write(worker, connection, request)) {
+    if (!has_effects(worker, connection, request)) {
         return false;
     }
     if (UNLIKELY(worker->overflows) && overflow_holds_writes(worker, connection)) {
@@ -324,7 +324,7 @@ static enum dispatch_outcome dispatch_stopped(struct worker *worker,
     worker->running = connection;
     const bool must_wait =
         client_eviction_is_urgent(worker) || large_replies_hold(worker, connection, request) ||
-        (may_write(worker, connection, request) &&
+        (has_effects(worker, connection, request) &&
          cutting_holds(connection->home, connection, request, worker->locks.usable));
     const enum dispatch_outcome outcome =
         must_wait ? DISPATCH_HOLD : dispatch_request(worker, connection, request, true, &route);

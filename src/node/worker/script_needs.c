@@ -48,9 +48,7 @@ static void add_command(struct needs_walk *walk, const struct queued_command *co
     const struct command *row = command->command->command;
     struct script_needs *needs = &walk->needs;
     if ((row->rules & RULE_RUNS_SCRIPT) == 0) {
-        const bool changes_functions =
-            (row->categories & CATEGORY_SCRIPTING) != 0 && (row->flags & COMMAND_WRITE) != 0;
-        needs->shard |= changes_functions;
+        needs->shard |= (needs_of_row(row) & NEED_FUNCTIONS) != 0;
         return;
     }
     const struct script_traits traits = traits_of(walk, command);
@@ -60,9 +58,9 @@ static void add_command(struct needs_walk *walk, const struct queued_command *co
         traits.has_undeclared_keys || (traits.has_derived_keys && !has_tagged_keys(command));
     needs->any_slot |= uses_any_slot;
     needs->shard |= uses_any_slot && (!is_unsharded || traits.leaves_database);
-    needs->only_reads = !walk->is_queue && !needs->stop &&
-                        (!traits.has_effects || (queued_command_flags(walk->worker, command) &
-                                                 (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) == 0);
+    needs->only_reads =
+        !walk->is_queue && !needs->stop &&
+        (!traits.has_effects || !needs_has_access(walk->worker, command, ACCESS_EFFECTS));
     if ((row->flags & COMMAND_READONLY) != 0) {
         return;
     }
@@ -78,11 +76,14 @@ static void add_command(struct needs_walk *walk, const struct queued_command *co
 struct script_needs script_needs_of_queue(struct worker *worker,
                                           const struct connection *connection) {
     const struct transaction *transaction = connection->transaction;
-    struct needs_walk walk = {.worker = worker, .database = connection->database, .is_queue = true};
-    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
-        const struct queued_command *command = &transaction->commands[i];
-        add_command(&walk, command);
-        walk.database = databases_behind(connection, command, walk.database);
+    if (transaction == NULL || (transaction->needs.rules & RULE_RUNS_SCRIPT) == 0) {
+        return (struct script_needs){.shard = transaction != NULL &&
+                                              (transaction->needs.any & NEED_FUNCTIONS) != 0};
+    }
+    struct needs_walk walk = {.worker = worker, .is_queue = true};
+    for (struct request_walk queue = databases_walk_queue(connection); request_walk_next(&queue);) {
+        walk.database = queue.database;
+        add_command(&walk, queue.command);
     }
     return walk.needs;
 }

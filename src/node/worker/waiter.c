@@ -291,7 +291,7 @@ static uint64_t others_of(const struct node *node, const struct waiter *waiter) 
     if (command_keys(row, command->args, command->args_count, NULL, 0) == (int)waiter->keys_count) {
         return 0;
     }
-    return route_key_stores(node, row, command->args, command->args_count);
+    return route_key_stores(node, command);
 }
 
 /* Initializes a waiter and its keys from what the command has asked to wait for. */

@@ -1,6 +1,7 @@
 #include "node/worker/access/permission.h"
 
 #include "core/commands/keyspace/carriage.h"
+#include "node/worker/databases.h"
 #include "node/worker/route.h"
 #include "node/worker/waiter.h"
 
@@ -68,11 +69,12 @@ bool permission_check(struct worker *worker, struct connection *connection,
 /* EXEC changes the cluster's map before it runs its queue, which is too early for its own checks.
  * So it is refused as a whole if such a command is no longer allowed. */
 static bool check_map_changes(struct worker *worker, struct connection *connection) {
-    const struct transaction *transaction = connection->transaction;
-    for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        const struct queued_command *queued = &transaction->commands[i];
-        if ((queued->command->command->rules & RULE_CHANGES_MAP) != 0 &&
-            !permission_check(worker, connection, queued, PERMISSION_REQUEST)) {
+    if ((connection->transaction->needs.rules & RULE_CHANGES_MAP) == 0) {
+        return true;
+    }
+    for (struct request_walk walk = databases_walk_queue(connection); request_walk_next(&walk);) {
+        if ((walk.command->command->command->rules & RULE_CHANGES_MAP) != 0 &&
+            !permission_check(worker, connection, walk.command, PERMISSION_REQUEST)) {
             return false;
         }
     }

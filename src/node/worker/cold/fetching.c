@@ -146,8 +146,9 @@ static void search_queue(struct search *search, const struct connection *connect
         (transaction->is_part && !remote_step_of(connection).runs_queue)) {
         return;
     }
-    for (uint32_t i = 0; i < transaction->commands_count && !search->is_over; i++) {
-        search_command(search, connection, &transaction->commands[i]);
+    for (struct request_walk walk = databases_walk_queue(connection);
+         !search->is_over && request_walk_next(&walk);) {
+        search_command(search, connection, walk.command);
     }
 }
 

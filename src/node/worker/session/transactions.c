@@ -14,83 +14,28 @@
 
 /* ---- what EXEC needs ---- */
 
-/* Adds what one queued command needs. */
-static void add_needs(const struct node *node, const struct queued_command *queued,
-                      struct transaction_needs *needs) {
-    const struct command *command = queued->command->command;
-    if ((command->flags & (COMMAND_ALL_WORKERS | COMMAND_GATHERS | COMMAND_BY_CURSOR)) != 0) {
-        needs->stop = true;
-    } else if (command->session != NULL && (command->flags & COMMAND_BY_KEYS) == 0 &&
-               (command->rules & RULE_MOVES_KEYS) == 0) {
-        needs->home = true;
-    } else {
-        needs->stores |= route_key_stores(node, command, queued->args, queued->args_count);
+struct needs transaction_needs(const struct worker *worker, const struct connection *connection) {
+    struct needs needs =
+        connection->transaction != NULL ? connection->transaction->needs : (struct needs){0};
+    if (LIKELY(!needs.lacks_script_flags)) {
+        return needs;
     }
-}
-
-struct transaction_needs transaction_needs(const struct node *node,
-                                           const struct connection *connection) {
-    const struct transaction *transaction = connection->transaction;
-    struct transaction_needs needs = {
-        .stores = connection_has_part(connection) ? node->remote->step_stores(connection) : 0};
-    for (uint32_t i = 0; transaction != NULL && i < transaction->watched_count; i++) {
-        needs.stores |= node_store_bit(node, transaction->watched[i].slot);
+    for (struct request_walk walk = databases_walk_queue(connection); request_walk_next(&walk);) {
+        if (walk.command->command->command->find_flags != NULL) {
+            needs_add_flags(&needs, walk.command, queued_command_flags(worker, walk.command));
+        }
     }
-    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
-        add_needs(node, &transaction->commands[i], &needs);
-    }
+    needs.lacks_script_flags = false;
     return needs;
 }
 
 unsigned transaction_flags(const struct worker *worker, const struct connection *connection) {
-    const struct transaction *transaction = connection->transaction;
-    unsigned any = 0;
-    unsigned all = TRANSACTION_ALL_FLAGS;
-    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
-        unsigned flags = queued_command_flags(worker, &transaction->commands[i]);
-        any |= flags;
-        all &= flags;
-    }
-    return (any & ~(unsigned)TRANSACTION_ALL_FLAGS) | all;
-}
-
-bool transaction_has_rule(const struct connection *connection, unsigned rule) {
-    const struct transaction *transaction = connection->transaction;
-    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
-        if ((transaction->commands[i].command->command->rules & rule) != 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool transaction_all(const struct connection *connection,
-                     bool (*test)(const struct command_entry *entry)) {
-    const struct transaction *transaction = connection->transaction;
-    if (transaction == NULL) {
-        return false;
-    }
-    for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        if (!test(transaction->commands[i].command)) {
-            return false;
-        }
-    }
-    return transaction->commands_count > 0;
+    const struct needs needs = transaction_needs(worker, connection);
+    return needs_flags(&needs);
 }
 
 bool transaction_watches(const struct connection *connection) {
     return connection->transaction != NULL && connection->transaction->watched_count > 0;
-}
-
-bool transaction_writes_have_rule(const struct connection *connection, unsigned rule) {
-    const struct transaction *transaction = connection->transaction;
-    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
-        const struct command *command = transaction->commands[i].command->command;
-        if ((command->flags & COMMAND_WRITE) != 0 && (command->rules & rule) == 0) {
-            return false;
-        }
-    }
-    return true;
 }
 
 /* ---- watched keys ---- */
@@ -328,7 +273,7 @@ static void run_checked(struct session *session, struct transaction *transaction
     if (is_checked) {
         batch_memory_begin(worker);
     }
-    if (is_checked && !batch_memory_reserve(worker, transaction)) {
+    if (is_checked && !batch_memory_reserve(worker, session->connection)) {
         reply_error(session->reply,
                     "EXECABORT Transaction discarded because of: " BATCH_MEMORY_OOM);
     } else {

@@ -22,31 +22,27 @@ bool transaction_watch_key(struct session *session, uint32_t database, struct sp
 /* Runs the queue of the session's connection, and writes the array of its replies. */
 void transaction_run(struct session *session);
 
-struct transaction_needs {
-    uint64_t stores; /* bits: of the keys of queued commands, and of watched keys */
-    bool home;       /* a queued command runs on the connection's home */
-    bool stop;       /* a queued command concerns all workers */
-};
-
-/* What EXEC needs to run. */
-struct transaction_needs transaction_needs(const struct node *node,
-                                           const struct connection *connection);
+/* Returns the needs of the connection's queue, with the flags that its scripts declare now. */
+struct needs transaction_needs(const struct worker *worker, const struct connection *connection);
+/* Returns the flags of these needs. */
+unsigned transaction_flags(const struct worker *worker, const struct connection *connection);
 /* True if a key that the connection watches has changed, so that EXEC will do nothing. The stores
  * of these keys must be usable. */
 bool transaction_has_lost(const struct worker *worker, const struct connection *connection);
-/* True if a queued command has that rule. */
-bool transaction_has_rule(const struct connection *connection, unsigned rule);
-/* True if the transaction has queued commands, and `test` holds for each of them. */
-bool transaction_all(const struct connection *connection,
-                     bool (*test)(const struct command_entry *entry));
 /* True if the connection watches keys. Then EXEC reads these keys, whatever is queued. */
 bool transaction_watches(const struct connection *connection);
-/* True if each queued command that writes has that rule. */
-bool transaction_writes_have_rule(const struct connection *connection, unsigned rule);
-/* Flags that say when a command may run: a transaction has them if all its commands do. */
-#define TRANSACTION_ALL_FLAGS (COMMAND_LOADING | COMMAND_STALE)
-/* The flags of the queued commands together. On `worker`. */
-unsigned transaction_flags(const struct worker *worker, const struct connection *connection);
+
+/* Whether a queued command has one of these rules. */
+static inline bool transaction_has_rule(const struct connection *connection, unsigned rules) {
+    return connection->transaction != NULL && (connection->transaction->needs.rules & rules) != 0;
+}
+
+/* Whether a queued command has this need. An empty queue has every need, so it is never exempt. */
+static inline bool transaction_may_need(const struct connection *connection, enum need need) {
+    const struct transaction *transaction = connection->transaction;
+    return transaction == NULL || transaction->commands_count == 0 ||
+           (transaction->needs.any & need) != 0;
+}
 
 /* Whether the command is an EXEC that follows MULTI. */
 static inline bool transaction_is_exec(const struct connection *connection,

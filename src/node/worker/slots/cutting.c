@@ -3,6 +3,7 @@
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "node/worker/connection/connection.h"
+#include "node/worker/databases.h"
 #include "node/worker/gate.h"
 #include "node/worker/route.h"
 #include "node/worker/script_needs.h"
@@ -188,8 +189,6 @@ void cutting_step_in_stop(struct worker *worker) {
 
 /* ---- writes that wait ---- */
 
-#define KEYS_AT_ONCE 64
-
 /* What a write does to the slot that a cut has half done. */
 struct concern {
     const struct worker *worker; /* whose cut it is */
@@ -210,30 +209,14 @@ static void look_at_key(struct concern *concern, uint16_t slot, uint64_t hash) {
  * may only read a large string, so it does not wait for one (cut_unshare_string()). */
 static bool look_at_keys(struct concern *concern, const struct queued_command *call) {
     const struct command *command = call->command->command;
-    uint32_t few[KEYS_AT_ONCE];
-    uint32_t *indexes = few;
-    const int count = command_keys(command, call->args, call->args_count, few, KEYS_AT_ONCE);
-    if (count > KEYS_AT_ONCE) {
-        indexes = memory_try_alloc((size_t)count * sizeof(*indexes));
-        if (indexes == NULL) {
-            return false;
-        }
-        command_keys(command, call->args, call->args_count, indexes, count);
-    }
-    for (int i = 0; i < count; i++) {
-        const struct span key = call->args[indexes[i]];
-        if (slot_of_key(key) != concern->slot) {
-            continue;
-        }
-        concern->is_there = true;
-        if ((command->rules & RULE_RUNS_SCRIPT) == 0) {
-            look_at_key(concern, concern->slot, store_hash(worker_store(concern->worker), key));
+    struct key_walk keys;
+    for (key_walk_begin(&keys, call); key_walk_next(&keys);) {
+        concern->is_there |= keys.slot == concern->slot;
+        if (keys.slot == concern->slot && (command->rules & RULE_RUNS_SCRIPT) == 0) {
+            look_at_key(concern, keys.slot, store_hash(worker_store(concern->worker), keys.key));
         }
     }
-    if (indexes != few) {
-        memory_free(indexes);
-    }
-    return count > 0;
+    return keys.count > 0 && !keys.is_unknown;
 }
 
 /* Adds one command. A write without keys, such as FLUSHALL, may change any slot. */
@@ -255,20 +238,17 @@ static void look_at_command(struct concern *concern, const struct queued_command
 static void look_at_request(struct concern *concern, const struct connection *connection,
                             const struct request *request) {
     const struct command *command = request->command->command;
-    const struct transaction *transaction = connection->transaction;
     if (request_is_queued(connection, request) || (command->flags & COMMAND_PUBSUB) != 0 ||
         !command_arity_fits(command, request->args_count)) {
         return;
     }
     if (request_has_one_key(request)) {
         look_at_key(concern, request->first_slot, request->first_hash);
-    } else if ((command->rules & RULE_RUNS_QUEUE) != 0 && transaction != NULL) {
-        for (uint32_t i = 0; i < transaction->commands_count; i++) {
-            look_at_command(concern, &transaction->commands[i]);
-        }
-    } else {
-        const struct queued_command call = request_command(connection, request);
-        look_at_command(concern, &call);
+        return;
+    }
+    for (struct request_walk walk = databases_walk(connection, request);
+         request_walk_next(&walk);) {
+        look_at_command(concern, walk.command);
     }
 }
 

@@ -3,11 +3,10 @@
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "node/worker/cluster.h"
+#include "node/worker/databases.h"
 #include "node/worker/route.h"
 #include "node/worker/session/transactions.h"
 #include "node/worker/worker.h"
-
-#define KEYS_AT_ONCE 64
 
 struct key_holds *key_holds_new(void) {
     struct key_holds *holds = memory_alloc_zeroed(sizeof(*holds));
@@ -75,15 +74,10 @@ void key_holds_wake(struct node *node) {
 
 /* ---- who has to wait ---- */
 
-static bool has_any(const struct node *node, const struct span *args, const uint32_t *indexes,
-                    int count) {
+bool key_holds_has_key(const struct node *node, struct span key) {
     struct key_holds *holds = node->key_holds;
-    bool is_held = false;
     mutex_lock(&holds->mutex);
-    for (int i = 0; i < count && !is_held; i++) {
-        struct span key = args[indexes[i]];
-        is_held = find(holds, hash_of(node, key), key) != NULL;
-    }
+    const bool is_held = find(holds, hash_of(node, key), key) != NULL;
     mutex_unlock(&holds->mutex);
     return is_held;
 }
@@ -109,79 +103,41 @@ static bool has_served(const struct node *node) {
     return is_held;
 }
 
-bool key_holds_has_key(const struct node *node, struct span key) {
-    uint32_t index = 0;
-    return has_any(node, &key, &index, 1);
-}
-
-/* PFCOUNT keeps its result in the key, and scripts may write their keys. */
-static bool may_write(const struct command *command) {
-    return (command->flags & COMMAND_WRITE) != 0 || (command->keys[0].flags & KEY_RW) != 0;
-}
-
 /* Whether the command may use a held key. */
 static bool uses_held_key(const struct node *node, const struct queued_command *queued) {
     const struct command *command = queued->command->command;
-    const struct span *args = queued->args;
     if ((command->rules & RULE_RUNS_SCRIPT) != 0) {
         return has_served(node);
     }
-    uint32_t at_once[KEYS_AT_ONCE];
-    int count = command_keys(command, args, queued->args_count, at_once, KEYS_AT_ONCE);
-    if (count == 0) {
-        return command->keys[0].flags == 0;
+    bool is_held = false;
+    struct key_walk keys;
+    for (key_walk_begin(&keys, queued); key_walk_next(&keys);) {
+        is_held = is_held || key_holds_has_key(node, keys.key);
     }
-    if (LIKELY(count <= KEYS_AT_ONCE)) {
-        return has_any(node, args, at_once, count);
-    }
-    uint32_t *indexes = memory_alloc((size_t)count * sizeof(*indexes));
-    command_keys(command, args, queued->args_count, indexes, count);
-    bool waits = has_any(node, args, indexes, count);
-    memory_free(indexes);
-    return waits;
+    return is_held || keys.is_unknown || (keys.count == 0 && command->keys[0].flags == 0);
 }
 
 bool key_holds_has(const struct node *node, const struct queued_command *queued) {
-    return may_write(queued->command->command) && uses_held_key(node, queued);
+    const struct command *row = queued->command->command;
+    return (needs_access(row, row->flags) & ACCESS_KEYS) != 0 && uses_held_key(node, queued);
 }
 
-/* Whether a part of a cross-shard transaction reads, writes or watches a held key. */
-static bool part_uses_held_key(const struct node *node, const struct transaction *part) {
-    bool uses = false;
-    for (uint32_t i = 0; i < part->commands_count && !uses; i++) {
-        uses = route_is_about_data(part->commands[i].command->command) &&
-               uses_held_key(node, &part->commands[i]);
-    }
-    for (uint32_t i = 0; i < part->watched_count && !uses; i++) {
-        uses = key_holds_has_key(node, part->watched[i].key);
-    }
-    return uses;
-}
-
+/* A part of a cross-shard transaction also waits for the keys that it only reads or watches. */
 bool key_holds_wait(const struct node *node, const struct connection *connection,
                     const struct request *request) {
-    const struct command *command = request->command->command;
-    if (!key_holds_any(node)) {
+    if (!key_holds_any(node) || request_is_queued(connection, request)) {
         return false;
     }
-    if ((command->rules & RULE_RUNS_QUEUE) == 0) {
-        bool is_queued =
-            connection_in_multi(connection) && (command->rules & RULE_NEVER_QUEUED) == 0;
-        const struct queued_command asked = {
-            .command = request->command,
-            .args = request_args(connection, request),
-            .args_count = request->args_count,
-        };
-        return !is_queued && key_holds_has(node, &asked);
+    const bool will_pin = request->is_step && remote_step_of(connection).will_pin;
+    bool waits = false;
+    for (struct request_walk walk = databases_walk(connection, request);
+         !waits && request_walk_next(&walk);) {
+        waits = will_pin ? route_is_about_data(walk.command->command->command) &&
+                               uses_held_key(node, walk.command)
+                         : key_holds_has(node, walk.command);
     }
-    const struct transaction *transaction = connection->transaction;
-    if (request->is_step && remote_step_of(connection).will_pin) {
-        return part_uses_held_key(node, transaction);
+    for (uint32_t i = 0; will_pin && !waits && i < connection->transaction->watched_count; i++) {
+        waits = key_holds_has_key(node, connection->transaction->watched[i].key);
     }
-    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
-        if (key_holds_has(node, &transaction->commands[i])) {
-            return true;
-        }
-    }
-    return false;
+    return waits;
 }

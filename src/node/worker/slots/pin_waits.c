@@ -63,10 +63,8 @@ static void walk_transaction(struct walk *walk) {
     const struct connection *connection = walk->connection;
     const struct cluster *cluster = connection->home->node->cluster;
     const struct transaction *transaction = connection->transaction;
-    uint32_t database = connection->database;
-    for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        walk_command(walk, database, &transaction->commands[i]);
-        database = databases_behind(connection, &transaction->commands[i], database);
+    for (struct request_walk queue = databases_walk_queue(connection); request_walk_next(&queue);) {
+        walk_command(walk, queue.database, queue.command);
     }
     for (uint32_t i = 0; i < transaction->watched_count; i++) {
         const struct watched_key *watched = &transaction->watched[i];

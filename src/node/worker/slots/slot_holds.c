@@ -46,8 +46,7 @@ static uint8_t hold_of(const struct worker *worker, const struct connection *con
     const struct command *command = queued->command->command;
     struct search search = {.holds = &worker->node->cluster->holds};
     cluster_each_owning_slot(connection, database, queued, look_at_slot, &search);
-    unsigned flags = queued_command_flags(worker, queued);
-    bool writes = (flags & COMMAND_WRITE) != 0 || (command->keys[0].flags & KEY_RW) != 0;
+    const bool writes = needs_has_access(worker, queued, ACCESS_KEYS);
     if ((command->rules & RULE_RUNS_SCRIPT) != 0) {
         search.strongest = writes ? search.holds->strongest
                                   : stronger(search.strongest, search.holds->strongest_owned);
@@ -63,18 +62,19 @@ static uint8_t hold_of(const struct worker *worker, const struct connection *con
     return writes || search.strongest == SLOT_HOLD_ALL ? search.strongest : SLOT_HOLD_NONE;
 }
 
-/* The same for EXEC. A watched key counts as a read: its slot's new owner may have changed it. */
-static uint8_t hold_of_queue(const struct worker *worker, const struct connection *connection) {
+/* The same for a request that runs now. A key that EXEC watches counts as a read, because its
+ * slot's new owner may have changed it. */
+static uint8_t hold_of_request(const struct worker *worker, const struct connection *connection,
+                               const struct request *request) {
     const struct cluster *cluster = worker->node->cluster;
     const struct transaction *transaction = connection->transaction;
-    uint32_t database = connection->database;
+    const bool is_exec = transaction_is_exec(connection, request->command->command);
     uint8_t strongest = SLOT_HOLD_NONE;
-    for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        const struct queued_command *queued = &transaction->commands[i];
-        strongest = stronger(strongest, hold_of(worker, connection, database, queued));
-        database = databases_behind(connection, queued, database);
+    for (struct request_walk walk = databases_walk(connection, request);
+         request_walk_next(&walk);) {
+        strongest = stronger(strongest, hold_of(worker, connection, walk.database, walk.command));
     }
-    for (uint32_t i = 0; i < transaction->watched_count; i++) {
+    for (uint32_t i = 0; is_exec && i < transaction->watched_count; i++) {
         const struct watched_key *watched = &transaction->watched[i];
         const uint16_t slot = cluster_owning_slot(cluster, watched->database, watched->slot);
         if (cluster->holds.levels[slot] == SLOT_HOLD_ALL) {
@@ -105,20 +105,13 @@ static bool open_window(struct worker *worker) {
 
 bool slot_holds_delay(struct worker *worker, const struct connection *connection,
                       const struct request *request) {
-    const struct queued_command command = {
-        .command = request->command,
-        .args = request_args(connection, request),
-        .args_count = request->args_count,
-    };
-    bool runs_queue = (request->command->command->rules & RULE_RUNS_QUEUE) != 0 &&
-                      connection_in_multi(connection);
     if (request_is_queued(connection, request)) {
+        const struct queued_command command = request_command(connection, request);
         /* A queued command waits only while the owner is in doubt. EXEC checks the weaker holds. */
         return hold_of(worker, connection, databases_of_queue(connection), &command) ==
                SLOT_HOLD_ALL;
     }
-    uint8_t level = runs_queue ? hold_of_queue(worker, connection)
-                               : hold_of(worker, connection, connection->database, &command);
+    const uint8_t level = hold_of_request(worker, connection, request);
     return level == SLOT_HOLD_SLOW ? !open_window(worker) : level != SLOT_HOLD_NONE;
 }
 

@@ -8,33 +8,40 @@
 
 #define KEYS 200
 
-static const struct command *command_of(const struct workers *workers, const char *name) {
+static const struct command_entry *command_of(const struct workers *workers, const char *name) {
     struct span word = span_of_string(name);
     const struct command_entry *container = NULL;
     const struct command_entry *slot =
         command_table_resolve(workers->node.commands, &word, 1, &container);
     ck_assert_ptr_nonnull(slot);
-    return slot->command;
+    return slot;
+}
+
+static uint64_t stores_of(struct workers *workers, const struct command_entry *command,
+                          struct span *args, uint32_t count) {
+    return route_key_stores(
+        &workers->node,
+        &(struct queued_command){.command = command, .args = args, .args_count = count});
 }
 
 START_TEST(many_keys_of_one_worker_need_that_worker_alone) {
     struct workers *workers = workers_new(3);
-    const struct command *command = command_of(workers, "mget");
+    const struct command_entry *command = command_of(workers, "mget");
     static char texts[KEYS][32];
     struct span args[KEYS + 1] = {span_of_string("MGET")};
     for (int i = 0; i < KEYS; i++) {
         int length = snprintf(texts[i], sizeof(texts[i]), "{tag}%d", i);
         args[i + 1] = span_of(texts[i], (size_t)length);
     }
-    uint64_t owner = route_key_stores(&workers->node, command, args, 2);
+    uint64_t owner = stores_of(workers, command, args, 2);
     ck_assert_uint_ne(owner, 0);
     ck_assert_uint_eq(owner & (owner - 1), 0);
-    ck_assert_uint_eq(route_key_stores(&workers->node, command, args, KEYS + 1), owner);
+    ck_assert_uint_eq(stores_of(workers, command, args, KEYS + 1), owner);
     /* The last of many counts as the first does. */
     uint64_t both = owner;
     for (char c = 'a'; both == owner; c++) {
         texts[KEYS - 1][1] = c;
-        both = route_key_stores(&workers->node, command, args, KEYS + 1);
+        both = stores_of(workers, command, args, KEYS + 1);
         ck_assert_int_le(c, 'z');
     }
     ck_assert_uint_eq(both & owner, owner);
@@ -64,8 +71,8 @@ START_TEST(sort_needs_all_workers_only_when_a_pattern_names_keys) {
         for (; count < 8 && calls[i].words[count] != NULL; count++) {
             args[count] = span_of_string(calls[i].words[count]);
         }
-        const struct command *command = command_of(workers, calls[i].words[0]);
-        uint64_t needed = route_key_stores(&workers->node, command, args, count);
+        const struct command_entry *command = command_of(workers, calls[i].words[0]);
+        uint64_t needed = stores_of(workers, command, args, count);
         if (calls[i].needs_all) {
             ck_assert_uint_eq(needed, node_all_workers(&workers->node));
         } else {
