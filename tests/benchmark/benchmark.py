@@ -27,6 +27,7 @@ import cpu
 import documents
 import elements
 import forwarding
+import held
 import memory
 import misses
 import misses_options
@@ -70,7 +71,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
     "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run, "saving": saving.run,
     "cold-scale": cold_scale.run, "compare": compare.run, "pipelines": pipelines.run, "misses": misses.run,
-    "aging": aging.run, "neighbors": neighbors.run, "compression": compression_rows.run}
+    "aging": aging.run, "neighbors": neighbors.run, "compression": compression_rows.run, "held": held.run}
 
 
 class Bench:
@@ -195,7 +196,7 @@ def main():
     parser.add_argument("--rows", metavar="NAME,...",
                         help="run only these rows of collections, scripts, streams, threads, auto, model, undo, saving, "
                         "forwarding, transactions, pipelines, shipped, compare, misses, aging, neighbors, overload, "
-                        "compression, cold or cold-scale; a name may be a pattern")
+                        "compression, held, cold or cold-scale; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="number of rounds for each row")
     parser.add_argument("--seconds", type=float, help="duration of each measurement")
     parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick")

@@ -54,6 +54,8 @@ def environment_of(run: Run) -> dict[str, str]:
     variables = {"TARN_SERVER": os.path.abspath(f"build/{run.build}/tarn-server")}
     if run.build in SANITIZERS:
         variables["TARN_CRASH_ROUNDS"] = os.environ.get("TARN_CRASH_ROUNDS", "6")
+    if run.build != "thread":  # That build retries parked requests as a release build does.
+        variables["TARN_TEST_WAKE_UPS"] = os.environ.get("TARN_TEST_WAKE_UPS", "yes")
     if run.stage == "thread-all":
         variables["TARN_TEST_WORKERS"] = os.environ.get("TARN_TEST_WORKERS", "4")
     if run.stage in ("cold", "cold-all", "compressed"):

@@ -703,6 +703,7 @@ static void features_step(struct cluster_member *part) {
     snprintf(limit.behind, sizeof(limit.behind), "%.*s", (int)behind.length,
              behind.length == 0 ? "" : behind.bytes);
     features_limit(shared, FEATURES_OF_CLUSTER, &limit);
+    parking_wake(&part->seat->server->node, HOLD_FEATURES);
     buffer_free(&behind);
 }
 

@@ -476,6 +476,7 @@ static void question_end(struct cluster_seat *seat, struct cluster_question *que
     }
     list_remove(&question->link);
     question_return(question);
+    parking_wake(worker->node, HOLD_PLAN);
     loop_wake(worker->loop);
 }
 

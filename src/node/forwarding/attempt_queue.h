@@ -1,6 +1,6 @@
 /* Attempt queue: limits how many cross-shard blocking commands compete for the same slot locks.
  *
- * A shard retries every request that waits for a slot lock in each tick. If thousands of clients
+ * Each unlock makes a shard retry every request that waits for a slot lock. If thousands of clients
  * tried to pop from the same keys at once, each pop would cost thousands of retries. The locks
  * serialize these attempts anyway, so all but the first few pause on the entry node instead.
  *

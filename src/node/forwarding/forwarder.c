@@ -506,7 +506,10 @@ static bool has_passed_gates(struct worker *worker, struct connection *connectio
         (connection->flags & CONNECTION_HAS_WRITTEN) != 0 && oplog_batch_bytes(&worker->batch) != 0;
     if (is_open || connection->is_gated || !cluster_may_leave(worker, connection)) {
         connection_mark_output(connection); /* Without the lease, writing closes the client. */
-        connection_move(connection, CONNECTION_HELD, &worker->held);
+        parking_park(worker, connection,
+                     connection->is_gated ? HOLD_GATE
+                     : is_open            ? HOLD_SCRIPT
+                                          : HOLD_LEASE);
         return false;
     }
     const bool was_marked = list_is_linked(&connection->write_link);
@@ -516,7 +519,7 @@ static bool has_passed_gates(struct worker *worker, struct connection *connectio
         connection_mark_output(connection);
     }
     if (connection->is_gated) {
-        connection_move(connection, CONNECTION_HELD, &worker->held);
+        parking_park(worker, connection, HOLD_GATE);
         return false;
     }
     if (!quorum_gate_is_empty(connection)) {

@@ -282,6 +282,7 @@ static void unblock(struct tunnel *tunnel, bool is_error) {
         connection->outlet->is_recalled = true;
         connection->is_diverted = true;
         connection_end_suspension(connection);
+        parking_wake_connection(connection, HOLDS_ALL);
     }
 }
 

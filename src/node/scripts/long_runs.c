@@ -113,6 +113,7 @@ void long_run_end(struct script_run *run) {
         run->retry = SCRIPT_NO_RETRY; /* The client was told that it ends. */
         run->is_cut_short = run->is_committed;
     }
+    parking_wake(run->worker->node, HOLD_SCRIPT);
     if (run->is_busy) {
         busy_end(run->worker);
         run->worker->node->scripts->busy = NULL;

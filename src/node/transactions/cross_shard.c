@@ -43,7 +43,7 @@ static enum remote_outcome take_keep(struct connection *connection) {
     const enum participant_keeping keeping =
         connection->outlet->is_refusing ? PARTICIPANT_NOT_PRIMARY : participant_keep(connection);
     if (keeping == PARTICIPANT_WAITS) {
-        connection_move(connection, CONNECTION_HELD, &connection->home->held);
+        parking_park(connection->home, connection, HOLD_KEEP);
         connection_mark_output(connection);
         return REMOTE_TAKEN;
     }

@@ -229,9 +229,8 @@ static enum remote_outcome validate(struct connection *connection, uint32_t coun
         if (reads->wait_until_ms == 0) {
             reads->wait_until_ms = clock_monotonic_us() / US_PER_MS + OPTIMISTIC_WAIT_MS;
         }
-        atomic_fetch_or(&worker->node->cluster->pin_waits.sleepers, worker_bit(worker));
         deadlines_add(worker, deadline_us_in(PIN_WAITS_LOOK_MS));
-        connection_move(connection, CONNECTION_HELD, &worker->held);
+        parking_park(worker, connection, HOLD_VALIDATION);
         return REMOTE_TAKEN;
     }
     const struct reply_mark mark = reply_mark_here(&connection->reply);

@@ -10,7 +10,6 @@
 #include "node/forwarding/forward_link.h"
 #include "node/forwarding/outlet.h"
 #include "node/transactions/resolver.h"
-#include "node/worker/deadlines.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/session/transactions.h"
@@ -18,8 +17,6 @@
 
 #include <stdio.h>
 
-/* `keep` looks again after this time, in case no report wakes the worker. */
-#define KEEP_LOOK_MS 20
 /* A front has this time to answer a ping, before its silence counts. */
 #define PONG_MS_MAX 250
 /* Added to the lock timeout, this covers the removal of another shard's stalled replica. */
@@ -366,6 +363,7 @@ enum participant_keeping participant_keep(struct connection *connection) {
         gate_follow(worker);
         participant->kept_log = state->log;
         participant->kept_position = worker->appended;
+        parking_wake_worker(worker, HOLD_KEEP); /* The WAL does not report this tick's append. */
     }
     atomic_store(&worker->awaits_quorum, true);
     atomic_store(&worker->awaits_log, true);
@@ -376,7 +374,6 @@ enum participant_keeping participant_keep(struct connection *connection) {
         participation_keep(&participant->core, is_fit ? &tenure : NULL,
                            is_fit && is_kept(node, participant->kept_position));
     if (participant->core.is_keeping) {
-        deadlines_add(worker, deadline_us_in(KEEP_LOOK_MS));
         return PARTICIPANT_WAITS;
     }
     participant->stepped_ms = clock_monotonic_us() / US_PER_MS;

@@ -82,7 +82,7 @@ void admission_reject(struct worker *worker, struct connection *connection,
 }
 
 /* Answers ADMISSION_HELD, and notes what the request waits for. */
-static enum admission held_for(struct worker *worker, enum wait_cause cause) {
+static enum admission held_for(struct worker *worker, enum hold cause) {
     worker->hold_cause = cause;
     return ADMISSION_HELD;
 }
@@ -539,7 +539,7 @@ static enum admission without_lease(struct worker *worker, struct connection *co
                                     const struct command_entry *entry) {
     const struct cluster *cluster = worker->node->cluster;
     if (worker->boot_ms < atomic_load(&cluster->refuses_from_ms)) {
-        return held_for(worker, WAIT_FOR_CLUSTER);
+        return held_for(worker, HOLD_LEASE);
     }
     if ((entry->command->rules & RULE_RUNS_QUEUE) != 0
             ? !admission_queue_relies_on_lease(worker, connection)
@@ -563,7 +563,7 @@ static enum admission for_moves(struct worker *worker, struct connection *connec
         admission_reject(worker, connection, request->command, ADMISSION_DOWN);
         return ADMISSION_REFUSED;
     }
-    return held_for(worker, WAIT_FOR_MOVE);
+    return held_for(worker, HOLD_SLOT);
 }
 
 /* A refusal for missing keys, such as ASK, shows data. So the node must be fit to answer a read,
@@ -579,7 +579,7 @@ static enum admission for_keyed_refusal(struct worker *worker, struct connection
         return ADMISSION_REFUSED;
     }
     if (is_loading && clock_monotonic_us() < state->loading_refuses_from_us) {
-        return held_for(worker, WAIT_FOR_LOADING);
+        return held_for(worker, HOLD_LOADING);
     }
     if (is_loading) {
         admission_reject(worker, connection, entry, LOADING);
@@ -615,7 +615,7 @@ static enum admission for_slots(struct worker *worker, struct connection *connec
     struct buffer error = BUFFER_EMPTY;
     const enum cluster_admission admission = cluster_admit(worker, connection, request, &error);
     if (LIKELY(admission == CLUSTER_SERVED || admission == CLUSTER_HELD)) {
-        return admission == CLUSTER_HELD ? held_for(worker, WAIT_FOR_MOVE) : ADMISSION_GRANTED;
+        return admission == CLUSTER_HELD ? held_for(worker, HOLD_READ_LEASES) : ADMISSION_GRANTED;
     }
     const enum admission of_refusal = admission == CLUSTER_REFUSED_FOR_KEYS
                                           ? for_keyed_refusal(worker, connection, request)
@@ -726,10 +726,10 @@ static enum admission for_pins(struct worker *worker, struct connection *connect
     const struct pin_slots slots =
         will_pin ? pin_waits_check_slots(connection) : (struct pin_slots){.is_held = false};
     if (will_pin && cluster->holds_pins_back) {
-        return held_for(worker, WAIT_FOR_PAUSE);
+        return held_for(worker, HOLD_HANDOVER);
     }
     if (slots.is_held) {
-        return held_for(worker, WAIT_FOR_MOVE);
+        return held_for(worker, HOLD_SLOT);
     }
     if (slots.is_marked) {
         admission_reject(worker, connection, request->command, SLOT_IS_MIGRATING);
@@ -752,9 +752,9 @@ static enum admission for_pins(struct worker *worker, struct connection *connect
         return ADMISSION_REFUSED;
     }
     if (will_pin && request->needs_shard && cluster->holds.strongest >= SLOT_HOLD_WRITES) {
-        return held_for(worker, WAIT_FOR_MOVE);
+        return held_for(worker, HOLD_SLOT);
     }
-    return wait == PIN_WAIT_NONE ? ADMISSION_GRANTED : held_for(worker, WAIT_FOR_TRANSACTION);
+    return wait == PIN_WAIT_NONE ? ADMISSION_GRANTED : held_for(worker, HOLD_PINS);
 }
 
 /* Admits a request by the cluster's map, moves and pins. A pause of an entry node or a delegate
@@ -785,7 +785,7 @@ static enum admission for_cluster(struct worker *worker, struct connection *conn
 static enum admission for_later_step(struct worker *worker, const struct connection *connection,
                                      const struct request *request) {
     if (node_state(worker->node)->busy_error != NULL) {
-        return held_for(worker, WAIT_FOR_STORE);
+        return held_for(worker, HOLD_SCRIPT);
     }
     return is_suspended(worker, connection, request) ||
                    (worker->is_paused && remote_step_of(connection).writes_records)
@@ -804,7 +804,7 @@ static bool runs_at_sentinel(const struct worker *worker, const struct request *
 static enum admission without_users(struct worker *worker, struct connection *connection,
                                     const struct command_entry *entry) {
     if (node_has_flag(worker->node, NODE_AWAITS_USERS)) {
-        return held_for(worker, WAIT_FOR_CLUSTER);
+        return held_for(worker, HOLD_USERS);
     }
     admission_reject(worker, connection, entry, STARTUP_LOGINS_ERROR);
     return ADMISSION_REFUSED;
@@ -815,7 +815,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     const struct command_entry *entry = request->command;
     if (UNLIKELY(has_run_elsewhere(connection) || connection->has_override_plan)) {
         return node_state(worker->node)->busy_error == NULL ? ADMISSION_GRANTED
-                                                            : held_for(worker, WAIT_FOR_STORE);
+                                                            : held_for(worker, HOLD_SCRIPT);
     }
     if (UNLIKELY(request->is_step) && !remote_step_of(connection).needs_admission) {
         return for_later_step(worker, connection, request);
@@ -852,7 +852,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
         return ADMISSION_REFUSED;
     }
     if (waits_for_loading(worker, entry)) {
-        return held_for(worker, WAIT_FOR_LOADING);
+        return held_for(worker, HOLD_LOADING);
     }
     if (UNLIKELY(worker->lacks_lease) && !request->is_for_node &&
         asks_for_lease(connection, entry) && !node_has_flag(worker->node, NODE_IS_LOADING)) {
@@ -868,7 +868,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     connection->has_write_permit = (flags & COMMAND_WRITE) != 0;
     return key_holds_wait(worker->node, connection, request) &&
                    !long_restore_has_begun(connection, request)
-               ? held_for(worker, WAIT_FOR_MOVE)
+               ? held_for(worker, HOLD_KEY)
                : for_features(worker, connection, request);
 }
 
@@ -906,14 +906,17 @@ enum admission admission_at_maxmemory(struct worker *worker, struct connection *
     if ((flags & COMMAND_DENY_OOM) == 0) {
         /* A message can be copied to many subscribers, so publishers must not outrun eviction. */
         const bool may_publish = (flags & COMMAND_MAY_REPLICATE) != 0 && !request->is_step;
-        const bool waits = room == REMOVAL_ROOM_COMES &&
-                           (script_needs_room(worker->node, connection, request, flags) ||
-                            (may_publish && overflow_urgent_bytes(worker->node) > 0));
-        return waits ? held_for(worker, WAIT_FOR_MEMORY) : ADMISSION_GRANTED;
+        if (room == REMOVAL_ROOM_COMES &&
+            script_needs_room(worker->node, connection, request, flags)) {
+            return held_for(worker, HOLD_MEMORY);
+        }
+        const bool waits =
+            room == REMOVAL_ROOM_COMES && may_publish && overflow_urgent_bytes(worker->node) > 0;
+        return waits ? held_for(worker, HOLD_PUBLISH) : ADMISSION_GRANTED;
     }
     if (room == REMOVAL_ROOM_COMES) {
         return compressing_exempts(worker, connection, request) ? ADMISSION_GRANTED
-                                                                : held_for(worker, WAIT_FOR_MEMORY);
+                                                                : held_for(worker, HOLD_MEMORY);
     }
     /* A RESTORE that has begun is not refused for the memory that it has taken itself. */
     if (long_restore_has_begun(connection, request)) {

@@ -108,7 +108,7 @@ static inline void note_sizes(struct worker *worker, const struct connection *co
 }
 
 /* Answers DISPATCH_HOLD, and notes what the request waits for. */
-static enum dispatch_outcome hold_for(struct worker *worker, enum wait_cause cause) {
+static enum dispatch_outcome hold_for(struct worker *worker, enum hold cause) {
     worker->hold_cause = cause;
     return DISPATCH_HOLD;
 }
@@ -209,6 +209,10 @@ static bool run_session(struct worker *worker, struct connection *connection,
     command->command->command->session(session);
     if ((command->command->command->flags & COMMAND_ALL_WORKERS) != 0) {
         admission_refresh(worker); /* REPLICAOF and CONFIG SET count for the next request. */
+        /* INFO and the other reports have neither flag. */
+        if ((command->command->command->flags & (COMMAND_ADMIN | COMMAND_NO_SCRIPT)) != 0) {
+            parking_wake_all(worker->node);
+        }
     }
     if (session->waits || session->needs_stop || session->blocked != NULL) {
         return false;
@@ -316,7 +320,7 @@ static enum dispatch_outcome run_restore(struct worker *worker, struct connectio
     if (call.restoring->is_unfinished) {
         connection->commands--;
         long_restore_pause(worker, connection->requests->restore);
-        return hold_for(worker, WAIT_FOR_NOTHING);
+        return hold_for(worker, HOLD_RESTORE);
     }
     connection->flags |= CONNECTION_FOLLOWS;
     int64_t duration_us = finish(worker, connection, command, &timer);
@@ -510,7 +514,7 @@ static enum dispatch_outcome run_waiting(struct worker *worker, struct connectio
     }
     connection->commands--;
     if (session.waits) {
-        return hold_for(worker, WAIT_FOR_STORE);
+        return hold_for(worker, HOLD_SCRIPT);
     }
     if ((connection->flags & CONNECTION_WAITED) != 0) {
         waits_end_hold(worker, connection);
@@ -538,7 +542,7 @@ static enum dispatch_outcome take_token(struct worker *worker, struct connection
     if (!write_token_take(worker)) {
         /* The holder may become busy, and the request is then answered with BUSY. */
         connection->requests->items[connection->requests->next].awaits_store = true;
-        return hold_for(worker, WAIT_FOR_STORE);
+        return hold_for(worker, HOLD_TOKEN);
     }
     if (pin_waits_is_overtaken(worker, connection)) {
         write_token_give_back(worker);
@@ -570,7 +574,7 @@ static enum dispatch_outcome run_script(struct worker *worker, struct connection
     if (UNLIKELY(session.needs_stop)) {
         return DISPATCH_STOP;
     }
-    return session.waits ? hold_for(worker, WAIT_FOR_STORE) : DISPATCH_DONE;
+    return session.waits ? hold_for(worker, HOLD_TOKEN) : DISPATCH_DONE;
 }
 
 /* ASKING holds for the next command, which may be MULTI: then up to EXEC. */
@@ -929,7 +933,7 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
                                      const struct request *request, bool is_stopped,
                                      const struct route *route, struct reply_mark *mark) {
     if (UNLIKELY(route->kind == ROUTE_TRAVEL || route->kind == ROUTE_WAIT)) {
-        return route->kind == ROUTE_TRAVEL ? DISPATCH_TRAVEL : hold_for(worker, WAIT_FOR_STORE);
+        return route->kind == ROUTE_TRAVEL ? DISPATCH_TRAVEL : hold_for(worker, HOLD_STORE);
     }
     if (UNLIKELY(request_is_queued(connection, request))) {
         queue(worker, connection, request);
@@ -938,7 +942,7 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
     if (UNLIKELY((request->command->command->rules & (RULE_RUNS_QUEUE | RULE_CHANGES_CONFIG)) !=
                  0) &&
         !(plan_overrides(worker, connection, request) && plan_queue(worker, connection))) {
-        return hold_for(worker, WAIT_FOR_CLUSTER);
+        return hold_for(worker, HOLD_PLAN);
     }
     enum dispatch_outcome outcome;
     if (UNLIKELY(!make_room(worker, connection, request, is_stopped, &outcome))) {

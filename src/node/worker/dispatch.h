@@ -18,7 +18,7 @@ enum dispatch_outcome {
     DISPATCH_STOP,    /* it must run while all other workers stand still */
     DISPATCH_SUSPEND, /* CLIENT PAUSE holds it */
     DISPATCH_BLOCK,   /* its reply comes later, and it is copied: blocking.h */
-    DISPATCH_HOLD,    /* it waits for worker.hold_cause, and is tried again with the next tick */
+    DISPATCH_HOLD,    /* it waits for worker.hold_cause: parking.h */
     DISPATCH_FETCH,   /* its connection is parked until cold values are read: cold/fetching.h */
 };
 

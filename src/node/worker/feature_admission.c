@@ -9,7 +9,7 @@
 
 /* Returns ADMISSION_HELD, and notes that the request waits for the cluster. */
 static enum admission held_for_cluster(struct worker *worker) {
-    worker->hold_cause = WAIT_FOR_CLUSTER;
+    worker->hold_cause = HOLD_FEATURES;
     return ADMISSION_HELD;
 }
 

@@ -254,6 +254,21 @@ static bool log_gates(const struct node *node) {
     return node_state(node)->log != NULL && node_state(node)->log_gates;
 }
 
+/* Whether the WAL buffer is full. After a WAL error, writes fail instead of waiting. */
+static bool log_is_full(const struct node_state *state) {
+    return state->log != NULL && oplog_is_full(state->log) &&
+           !(state->log_gates && oplog_error(state->log) != 0);
+}
+
+bool gate_awaits_space(struct worker *worker) {
+    const struct node_state *state = node_state(worker->node);
+    if (!log_is_full(state)) {
+        return false;
+    }
+    atomic_store(&worker->awaits_log, true);
+    return log_is_full(state);
+}
+
 bool gate_may_skip(const struct node *node, const struct connection *connection) {
     const unsigned excluded = CONNECTION_WROTE | CONNECTION_IN_EXEC | CONNECTION_IN_SCRIPT;
     return log_gates(node) && (connection->flags & excluded) == 0 && connection->tracker == NULL &&
@@ -391,6 +406,7 @@ static void let_go(struct connection *connection) {
     waits_end_gated(connection);
     list_remove(&connection->write_link);
     connection->is_gated = false;
+    parking_wake_connection(connection, HOLD_BIT(HOLD_GATE));
     let_pass(connection);
     connection->passed_bytes = connection_output_bytes(connection);
     if (connection->closes) {
@@ -410,9 +426,6 @@ static void let_go(struct connection *connection) {
 
 void gate_open_step(struct worker *worker) {
     worker->gated_may_go = false;
-    if (UNLIKELY(worker->appended >= worker->pacing.check_position)) {
-        worker->may_hold |= write_pacing_begin_tick(worker);
-    }
     if (LIKELY(list_is_empty(&worker->gated))) {
         return;
     }
@@ -436,7 +449,9 @@ void gate_open_step(struct worker *worker) {
         let_go(connection);
     }
     if (list_is_empty(&worker->gated)) {
-        atomic_store(&worker->awaits_log, false);
+        if (parking_is_empty(worker, HOLD_KEEP)) {
+            atomic_store(&worker->awaits_log, false);
+        }
         worker->gated_due_us = DEADLINE_NEVER;
     }
 }
@@ -450,6 +465,7 @@ void gate_progress(void *context) {
         struct worker *worker = node->workers[i];
         if (worker != NULL && atomic_load_explicit(&worker->awaits_log, memory_order_relaxed) &&
             atomic_exchange(&worker->awaits_log, false)) {
+            parking_wake_worker(worker, HOLD_KEEP);
             loop_wake(worker->loop);
         }
     }

@@ -151,5 +151,7 @@ void gate_deny_each(struct connection *connection, const struct reply *held, int
 
 /* The log made progress: wakes the workers that wait for it. Any thread. */
 void gate_progress(void *node);
+/* Whether writes must wait for space in the WAL buffer. If so, its progress wakes the worker. */
+bool gate_awaits_space(struct worker *worker);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "base/io/clock.h"
 #include "node/worker/admission.h"
+#include "node/worker/deadlines.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/serving.h"
@@ -199,6 +200,20 @@ void locks_end_reservation(struct worker *worker) {
         worker->locks.has_reserved = false;
         atomic_fetch_and(&worker->locks.state, ~LOCKS_RESERVED);
     }
+}
+
+bool locks_may_retry(struct worker *worker) {
+    bool is_stalled = worker->locks.awaited != 0;
+    for (uint64_t left = worker->locks.awaited; is_stalled && left != 0; left &= left - 1) {
+        const struct worker *holder = holder_of(worker->node->workers[locks_first(left)]);
+        is_stalled = holder != NULL && locks_is_stalled(holder);
+    }
+    if (is_stalled) {
+        deadlines_add(worker, deadline_us_in(LOCKS_STALLED_MS));
+    } else {
+        worker->locks.awaited = 0;
+    }
+    return !is_stalled;
 }
 
 /* ---- sets of stores ---- */

@@ -48,6 +48,7 @@ struct locks {
     bool is_contended;       /* it has asked for a lock in this tick, or was asked */
     bool has_reserved;       /* its own store */
     bool still_waits;        /* for its own store: that was busy in this tick */
+    uint64_t awaited;        /* the stores for which requests are parked */
     uint64_t borrowed;       /* how often it has locked another worker's store */
     uint64_t busy;           /* how often a store that it needed was locked */
     atomic_uintptr_t thread; /* the worker's, once it runs: locks_is_held() */
@@ -99,6 +100,9 @@ bool locks_take_own(struct worker *worker, bool is_urgent);
 void locks_release(struct worker *worker);
 /* Ends the reservation of the worker's own store, if the worker has had its turn. */
 void locks_end_reservation(struct worker *worker);
+/* Whether the requests that are parked for a store may get it now. Returns false while long
+ * commands have all of `awaited`, and then schedules another tick. */
+bool locks_may_retry(struct worker *worker);
 
 /* Whether another worker may be waiting for the worker's locks. */
 static inline bool locks_are_wanted(const struct locks *locks) {

@@ -8,7 +8,6 @@
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/crash_details.h"
-#include "node/worker/deadlines.h"
 #include "node/worker/slots/slot_load.h"
 
 /* No step begins once the reads of a store have run this long in one tick. */
@@ -16,7 +15,6 @@
 /* An open KEYS slows every write, and keeps state for each changed slot. That can exceed 1 MB even
  * if no key matches. */
 #define KEYS_READS_MAX 2
-#define RETRY_MS 10
 
 /* The sizes are just below size classes of the allocator, because the last element exceeds them. */
 #define AT_ONCE_BYTES ((size_t)496 * 1024)
@@ -60,8 +58,7 @@ bool long_reads_hold(struct worker *worker, struct connection *connection) {
         return false;
     }
     request->awaits_store = true;
-    worker->hold_cause = WAIT_FOR_STORE;
-    deadlines_add(worker, deadline_us_in(RETRY_MS));
+    worker->hold_cause = HOLD_KEYS_READ;
     return true;
 }
 
@@ -111,6 +108,7 @@ static void release(struct blocked *blocked) {
     if (is_keys(blocked->command.command)) {
         const unsigned count = atomic_fetch_sub(&waiting->connection->home->keys_reads, 1);
         ASSERT(count > 0);
+        parking_wake(node, HOLD_KEYS_READ);
     }
     if (node->slot_loads == NULL || command == NULL || command->args_count == 0 ||
         command_keys(command->command->command, command->args, command->args_count, &key, 1) < 1) {

@@ -152,6 +152,7 @@ static void avoid(struct worker *worker, struct request *request, uint64_t busy,
         to_worker(worker, locks_first(busy), route);
     }
     request->awaits_store |= route->kind == ROUTE_WAIT;
+    worker->locks.awaited |= route->kind == ROUTE_WAIT ? busy : 0;
 }
 
 /* Before a command that may take long: releases the stores that it does not need, and lets other

@@ -9,6 +9,8 @@
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/crash_details.h"
 #include "node/worker/dispatch.h"
+#include "node/worker/gate.h"
+#include "node/worker/holds.h"
 #include "node/worker/long_reads.h"
 #include "node/worker/look_ahead.h"
 #include "node/worker/mail.h"
@@ -73,12 +75,6 @@ static void requests_finished(struct worker *worker, struct connection *connecti
     connection_resume_reading(connection);
 }
 
-/* Whether writes must wait for space in the WAL buffer. After a WAL error, they fail instead. */
-static bool log_is_full(const struct node *node) {
-    const struct node_state *state = node_state(node);
-    return oplog_is_full(state->log) && !(state->log_gates && oplog_error(state->log) != 0);
-}
-
 /* Whether the request, or the queue before it, may have effects. A script always may. */
 static bool has_effects(const struct worker *worker, const struct connection *connection,
                         const struct request *request) {
@@ -94,30 +90,34 @@ static bool has_effects(const struct worker *worker, const struct connection *co
 static bool must_hold(struct worker *worker, struct connection *connection, struct request *request,
                       uint64_t stores) {
     if (!serving_step(worker)) {
-        worker->hold_cause = WAIT_FOR_STORE;
+        worker->hold_cause = HOLD_READY_KEYS;
         return true;
     }
-    if (UNLIKELY(worker->overflows) &&
-        (overflow_holds(worker, connection) || large_replies_hold(worker, connection, request))) {
+    if (UNLIKELY(worker->overflows) && overflow_holds(worker, connection)) {
+        worker->hold_cause = HOLD_OUTPUT;
+        return true;
+    }
+    if (UNLIKELY(worker->overflows) && large_replies_hold(worker, connection, request)) {
+        worker->hold_cause = HOLD_LARGE_REPLY;
         return true;
     }
     if (!has_effects(worker, connection, request)) {
         return false;
     }
     if (UNLIKELY(worker->overflows) && overflow_holds_writes(worker, connection)) {
+        worker->hold_cause = HOLD_RECEIVERS;
         return true;
     }
-    if (node_state(worker->node)->log != NULL && log_is_full(worker->node)) {
-        atomic_store(&worker->awaits_log, true);
+    if (gate_awaits_space(worker)) {
         worker->writes_held += !request->is_late;
         request->is_late = true;
-        worker->hold_cause = WAIT_FOR_LOG;
-        return log_is_full(worker->node);
+        worker->hold_cause = HOLD_LOG_SPACE;
+        return true;
     }
     if (write_pacing_holds(worker, connection, request)) {
         return true;
     }
-    worker->hold_cause = WAIT_FOR_SNAPSHOT;
+    worker->hold_cause = HOLD_SNAPSHOT;
     return cutting_holds_back(worker, request) ||
            cutting_holds(worker, connection, request, stores & worker->locks.usable);
 }
@@ -137,10 +137,11 @@ static void find_route(struct worker *worker, struct connection *connection,
     worker->running = connection;
 }
 
-/* Postpones the connection's next request, and times its wait. Earlier replies are still sent. A
+/* Parks the connection's next request, and times its wait. Earlier replies are still sent. A
  * wait for the shard takes place at home, where a disconnect is visible. */
 static void hold(struct worker *worker, struct connection *connection) {
-    waits_hold(worker, connection, worker->hold_cause);
+    const enum hold cause = worker->hold_cause;
+    waits_hold(worker, connection, holds_wait_cause(cause));
     if (connection->home != worker && delay_is_for_shard(connection)) {
         mail_send(worker, connection, connection->home->index);
         return;
@@ -149,7 +150,7 @@ static void hold(struct worker *worker, struct connection *connection) {
         connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
         return;
     }
-    connection_move(connection, CONNECTION_HELD, &worker->held);
+    parking_park(worker, connection, cause);
     if (connection->home == worker) {
         connection_mark_output(connection); /* It may take long. */
     }
@@ -307,6 +308,22 @@ static void run_requests(struct worker *worker, struct connection *connection) {
     }
 }
 
+/* Calls run_requests(). Test builds then check that a parked request has not run without a wake-up,
+ * unless the reply may have been its timeout. */
+static inline void run_and_check(struct worker *worker, struct connection *connection) {
+    if (!TARN_CHECKS || connection->waits.place.probed_tick == 0) {
+        run_requests(worker, connection);
+        return;
+    }
+    const struct parking_place place = connection->waits.place;
+    const uint64_t commands = connection->commands;
+    connection->waits.place.probed_tick = 0;
+    run_requests(worker, connection);
+    if (connection->commands != commands && connection->delay.due_ms == 0) {
+        holds_check_run(worker, place);
+    }
+}
+
 /* Dispatches the connection's next request under the stop, unless the request has to wait again. */
 static enum dispatch_outcome dispatch_stopped(struct worker *worker,
                                               struct connection *connection) {
@@ -373,7 +390,7 @@ __attribute__((always_inline)) static inline bool has_requests(struct worker *wo
                                                                struct connection *connection) {
     if (UNLIKELY(connection->is_gated || connection->quorum != NULL) &&
         connection->home == worker && (connection->is_gated || quorum_gate_is_full(connection))) {
-        connection_move(connection, CONNECTION_HELD, &worker->held);
+        parking_park(worker, connection, HOLD_GATE);
         return false;
     }
     if (connection->home == worker && !connection_parse(connection)) {
@@ -444,7 +461,7 @@ static bool run_group(struct worker *worker, uint64_t most) {
         }
         const uint64_t began_us = worker->work.command_us;
         worker->running = connection;
-        run_requests(worker, connection);
+        run_and_check(worker, connection);
         worker->running = NULL;
         if (!has_time(worker)) {
             preempt(worker, connection, worker->work.command_us - began_us);
@@ -524,7 +541,7 @@ static void run_busy(struct worker *worker, struct connection *connection) {
             return;
         }
         struct route route = {0};
-        worker->hold_cause = WAIT_FOR_STORE;
+        worker->hold_cause = HOLD_SCRIPT;
         if (outcome == REMOTE_RUNS_HERE &&
             (connection->gather.store_count != 0 ||
              dispatch_request(worker, connection, request, true, &route) != DISPATCH_DONE)) {
@@ -541,29 +558,22 @@ static void run_busy(struct worker *worker, struct connection *connection) {
     }
 }
 
-/* Lets held requests run that are answered while a script is busy: SHUTDOWN, and those that wait
- * for a store, which the script may have. Requests that can time out or be recalled are retried
- * too. */
-static void release_allowed(struct worker *worker) {
+/* Whether a parked request is retried while a script is busy. SHUTDOWN is answered then, and so are
+ * requests that wait for a store, which the script may have. Others can time out or be recalled. */
+static bool is_retried_while_busy(struct connection *connection) {
     const unsigned wanted = COMMAND_ALLOW_BUSY | COMMAND_WAITS;
-    for (struct list *link = worker->held.next; link != &worker->held;) {
-        struct connection *connection = connection_at(link);
-        const struct request_list *list = connection->requests;
-        link = link->next;
-        if (list == NULL || list->next == list->count || connection->is_gated) {
-            continue;
-        }
-        const struct request *request = &list->items[list->next];
-        if (request->awaits_store || request->is_step || request->is_delayed ||
-            delay_is_for_shard(connection) ||
-            (request->command != NULL && (request->command->command->flags & wanted) == wanted)) {
-            connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
-        }
+    const struct request_list *list = connection->requests;
+    if (list == NULL || list->next == list->count || connection->is_gated) {
+        return false;
     }
+    const struct request *request = &list->items[list->next];
+    return request->awaits_store || request->is_step || request->is_delayed ||
+           delay_is_for_shard(connection) ||
+           (request->command != NULL && (request->command->command->flags & wanted) == wanted);
 }
 
 void run_stage_busy(struct worker *worker) {
-    release_allowed(worker);
+    parking_release_if(worker, is_retried_while_busy);
     struct list runnable;
     list_init(&runnable);
     connection_move_all(&worker->group, CONNECTION_RUNNABLE, &runnable);

@@ -217,6 +217,7 @@ static void execute(struct stop *stop, struct worker *worker) {
         struct visit *visit = LIST_ENTRY(link, struct visit, link);
         bool waits = visit->waits;
         visit->run(visit->context);
+        parking_wake_all(worker->node);
         if (waits) {
             list_push_back(&done, link);
         }

@@ -16,6 +16,7 @@
 #include "node/worker/crash_details.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/gate.h"
+#include "node/worker/holds.h"
 #include "node/worker/housekeeping.h"
 #include "node/worker/mail.h"
 #include "node/worker/overload.h"
@@ -172,7 +173,7 @@ static void pause_stage(struct worker *worker) {
     }
 }
 
-/* Those that are held go on, if what they wait for may have come. */
+/* Reads the state of the node, and lets the replies and requests go on whose wait is over. */
 static void release_stage(struct worker *worker) {
     struct node *node = worker->node;
     const struct node_state *state = node_state(node);
@@ -193,7 +194,12 @@ static void release_stage(struct worker *worker) {
     gate_open_step(worker);
     quorum_gate_open_step(worker);
     blocking_step(worker);
-    connection_move_all(&worker->held, CONNECTION_RUNNABLE, &worker->runnable);
+    if (UNLIKELY(worker->parking.occupied != 0)) {
+        holds_step(worker);
+    }
+    if (UNLIKELY(worker->appended >= worker->pacing.check_position)) {
+        worker->may_hold |= write_pacing_begin_tick(worker);
+    }
 }
 
 /* Empties the queue, and writes the output that may leave, up to the tick's limits. The remaining
@@ -219,6 +225,9 @@ __attribute__((always_inline)) static inline void write_queue(struct worker *wor
             connection_check_output_limit(connection);
             if (connection->closes) {
                 continue;
+            }
+            if (connection->is_writable) {
+                parking_wake_connection(connection, HOLD_BIT(HOLD_OUTPUT));
             }
         }
         if (LIKELY(connection->sent_bytes == 0 &&
@@ -320,7 +329,7 @@ void worker_serve_busy(struct worker *worker) {
 
 /* Whether anything waits for a condition that the beginning of a tick checks. */
 static bool has_waits(const struct worker *worker) {
-    return worker->is_paused || worker->forwarding != NULL || !list_is_empty(&worker->held) ||
+    return worker->is_paused || worker->forwarding != NULL || worker->parking.occupied != 0 ||
            !list_is_empty(&worker->lookers) || !list_is_empty(&worker->gated) ||
            !list_is_empty(&worker->quorum_gates) || atomic_load(&worker->has_passed_over);
 }

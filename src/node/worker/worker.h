@@ -30,6 +30,8 @@
 #include "node/worker/lease.h"
 #include "node/worker/locks.h"
 #include "node/worker/node.h"
+#include "node/worker/parking.h"
+#include "node/worker/slots/pin_waits.h"
 
 /* Work of one tick: no connection or group is begun beyond these. A command that is itself larger
  * (SORT, a huge MGET) counts as one. */
@@ -159,8 +161,7 @@ struct worker {
     struct list stopping;       /* to wait for a stop, once the tick is appended */
     struct list gated;          /* by write_link: output that waits for the log: gate.h */
     bool gated_may_go;          /* some of them: the tick had no writes left for them */
-    struct list held;           /* requests that wait for a gate, for room in log or image */
-    enum wait_cause hold_cause; /* of the request that was last told to wait */
+    enum hold hold_cause;       /* of the request that was last told to wait */
     atomic_uint keys_reads;     /* unfinished KEYS of its own connections: long_reads.h */
     struct list quorum_gates;   /* whose replies wait for others: quorum_gate.h */
     bool is_late;               /* a command took long since the clock was read */
@@ -206,6 +207,8 @@ struct worker {
     bool is_alone;                 /* all others stand still for it: worker_is_alone() */
 
     struct worker_pacing pacing;
+    struct pin_claims pin_claims;
+    struct parking parking;
 
     /* The changes of the running script, EXEC or large command, for its note: notes.h. */
     struct key_tally group_keys;

@@ -8,6 +8,7 @@
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/feature_admission.h"
+#include "node/worker/holds.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/hot/hot_tracking.h"
 #include "node/worker/hot/read_leases.h"
@@ -111,7 +112,7 @@ struct worker *worker_new(struct node *node, uint32_t index) {
     list_init(&worker->group);
     list_init(&worker->gated);
     worker->gated_due_us = DEADLINE_NEVER;
-    list_init(&worker->held);
+    parking_init(&worker->parking);
     list_init(&worker->closing);
     list_init(&worker->monitors);
     list_init(&worker->spare_lists);
@@ -140,7 +141,7 @@ static void drop_travellers(struct worker *worker) {
     drop_queue(&worker->runnable);
     drop_queue(&worker->read_backlog);
     drop_queue(&worker->run_backlog);
-    drop_queue(&worker->held);
+    parking_end(worker);
     drop_queue(&worker->suspended);
     drop_queue(&worker->blocked);
     drop_queue(&worker->lookers);
@@ -171,6 +172,9 @@ static void part(const struct node *node) {
 }
 
 void worker_free(struct worker *worker) {
+    if (TARN_CHECKS) {
+        holds_check_end(worker);
+    }
     worker_listen_stop(worker);
     part(worker->node);
     worker_run_remote(worker, REMOTE_FREE);
@@ -197,6 +201,7 @@ void worker_free(struct worker *worker) {
     executor_free(&worker->executor);
     oplog_batch_free(&worker->batch);
     key_tally_free(&worker->group_keys);
+    buffer_free(&worker->pin_claims.claims);
     loading_forget(worker);
     loop_free(worker->loop);
     replica_expiry_forget(worker);

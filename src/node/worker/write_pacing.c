@@ -58,12 +58,40 @@ static bool is_pacing(const struct worker *worker) {
            !worker->lacks_lease && !node_log_is_at_max(node) && !node_flags_refuse(node);
 }
 
+bool write_pacing_may_retry(struct worker *worker) {
+    struct worker_pacing *pacing = &worker->pacing;
+    const struct node *node = worker->node;
+    if (!is_pacing(worker) || oplog_open_position(node_state(node)->log) >= pacing->due_position) {
+        return true;
+    }
+    if (pacing->log_bytes != 0) {
+        atomic_store(&worker->awaits_log, true);
+        pacing->awaits_sync = syncer_is_behind(worker, pacing->log_bytes);
+        if (!pacing->awaits_sync && !writer_is_behind(worker, pacing->log_bytes)) {
+            return true;
+        }
+    }
+    if (pacing->lagging_members == 0) {
+        return pacing->log_bytes == 0;
+    }
+    atomic_store(&worker->awaits_quorum, true);
+    return !quorum_is_behind(node, pacing->lagging_members, pacing->quorum_bytes) ||
+           pacing->quorum_due_us <= clock_monotonic_us();
+}
+
 bool write_pacing_begin_tick(struct worker *worker) {
     struct worker_pacing *pacing = &worker->pacing;
     const struct node *node = worker->node;
     /* The writer thread cannot see these writes, but a hung sync blocks them. */
     disk_watch_await_sync(pacing->awaits_sync);
+    if (!parking_is_empty(worker, HOLD_LOG_BACKLOG) ||
+        !parking_is_empty(worker, HOLD_QUORUM_BACKLOG)) {
+        pacing->last_held_bytes = 0;
+        return true;
+    }
     *pacing = (struct worker_pacing){.last_held_bytes = pacing->held_bytes,
+                                     .due_position = UINT64_MAX,
+                                     .quorum_due_us = DEADLINE_NEVER,
                                      .ignored_members = pacing->ignored_members};
     if (!is_pacing(worker) || !quorum_is_behind(node, pacing->ignored_members, 0)) {
         pacing->ignored_members = 0;
@@ -126,13 +154,13 @@ static uint64_t due_position(const struct worker *worker) {
 
 /* ---- waiting ---- */
 
-/* Whether a heavy write must wait for the WAL. If so, later ones in this tick wait as well. */
+/* Whether a heavy write must wait for the WAL. If so, later ones in this round wait as well. */
 static bool holds_for_log(struct worker *worker, uint64_t size_bytes) {
     struct worker_pacing *pacing = &worker->pacing;
-    if (!pacing->log_is_behind) {
+    if (pacing->log_bytes == 0) {
         pacing->awaits_sync = syncer_is_behind(worker, size_bytes);
-        pacing->log_is_behind = pacing->awaits_sync || writer_is_behind(worker, size_bytes);
-        if (pacing->log_is_behind) {
+        if (pacing->awaits_sync || writer_is_behind(worker, size_bytes)) {
+            pacing->log_bytes = size_bytes;
             /* The WAL may have advanced before the flag was set. It also reports no progress if
              * this worker writes its own batch. */
             atomic_store(&worker->awaits_log, true);
@@ -142,7 +170,7 @@ static bool holds_for_log(struct worker *worker, uint64_t size_bytes) {
             }
         }
     }
-    return pacing->log_is_behind;
+    return pacing->log_bytes != 0;
 }
 
 /* Returns how long replicas may delay a write of the connection. A timeout of 0 is unlimited. */
@@ -152,8 +180,8 @@ static int64_t quorum_wait_ms(const struct node *node, struct quorum_choice choi
     return timeout_ms != 0 && timeout_ms < PACING_QUORUM_MS ? timeout_ms : PACING_QUORUM_MS;
 }
 
-/* Whether a heavy write must wait for replicas. If so, later ones in this tick with the same quorum
- * wait as well. */
+/* Whether a heavy write must wait for replicas. If so, later ones in this round with the same
+ * quorum wait as well. */
 static bool holds_for_quorum(struct worker *worker, struct connection *connection) {
     struct worker_pacing *pacing = &worker->pacing;
     struct client_pacing *client = &connection->pacing;
@@ -173,6 +201,15 @@ static bool holds_for_quorum(struct worker *worker, struct connection *connectio
     } else if (client->quorum_due_us <= clock_monotonic_us()) {
         pacing->ignored_members = members;
         return false;
+    }
+    if (pacing->lagging_members == 0) {
+        pacing->quorum_bytes = client->size_bytes;
+    } else if (pacing->lagging_members != members) {
+        pacing->due_position =
+            0; /* Only a retry can tell which of several quorums has caught up. */
+    }
+    if (client->quorum_due_us < pacing->quorum_due_us) {
+        pacing->quorum_due_us = client->quorum_due_us;
     }
     pacing->lagging_members = members;
     return true;
@@ -209,9 +246,8 @@ bool write_pacing_holds(struct worker *worker, struct connection *connection,
     if (cause == WAIT_FOR_NOTHING) {
         return false;
     }
-    if (worker->pacing.held_bytes == 0) {
-        /* No event announces the conditions of rule 4. */
-        deadlines_add(worker, deadline_us_in(DELAY_CHECK_MS));
+    if (client->due_position < worker->pacing.due_position) {
+        worker->pacing.due_position = client->due_position;
     }
     if (cause == WAIT_FOR_LOG && !request->is_late) {
         request->is_late = true;
@@ -219,6 +255,6 @@ bool write_pacing_holds(struct worker *worker, struct connection *connection,
     }
     worker->pacing.held_bytes += size_bytes;
     worker->pacing.check_position = 0;
-    worker->hold_cause = cause;
+    worker->hold_cause = cause == WAIT_FOR_LOG ? HOLD_LOG_BACKLOG : HOLD_QUORUM_BACKLOG;
     return true;
 }

@@ -5,7 +5,7 @@
  *  1. A write is heavy if the request, its transaction, or the connection's recent log records
  *     reach PACING_HEAVY_BYTES. The last condition covers scripts, COPY and pipelines.
  *  2. A heavy write waits while the WAL, or the quorum of its connection, has a long backlog. A
- *     worker admits such writes in the order in which it retries them.
+ *     worker admits such writes in the order in which it has held them.
  *  3. No write starves. It runs regardless once the WAL has grown by PACING_OVERTAKE_BYTES more
  *     than the earlier waiting writes explain.
  *  4. A write does not wait on a node that refuses writes, or for a quorum that is unreachable. If
@@ -39,18 +39,25 @@ struct client_pacing {
     int64_t quorum_due_us; /* the deadline of rule 4; 0: replicas have not delayed the request */
 };
 
+/* A round lasts until a tick starts without parked heavy writes, because all are being retried. */
 struct worker_pacing {
     uint64_t check_position;  /* ticks check the backlog once worker.appended reaches this offset */
-    uint64_t held_bytes;      /* the size of the writes that were held in this tick */
-    uint64_t last_held_bytes; /* the same for the previous tick */
-    bool log_is_behind;       /* a write was held for the WAL in this tick */
+    uint64_t held_bytes;      /* the size of the writes that were held in this round */
+    uint64_t last_held_bytes; /* the same for the previous round, during the first tick */
+    uint64_t log_bytes;       /* the size of the round's first write that waits for the WAL, or 0 */
     bool awaits_sync;         /* only a sync can admit that write */
-    uint32_t lagging_members; /* the quorum for which a write was held in this tick, or 0 */
+    uint32_t lagging_members; /* the quorum for which a write was held in this round, or 0 */
+    uint64_t quorum_bytes;    /* the size of the first such write */
     uint32_t ignored_members; /* the quorum that rule 4 ignores, or 0 */
+    uint64_t due_position;    /* the earliest of the round's writes */
+    int64_t quorum_due_us;    /* likewise */
 };
 
-/* Starts a tick in which check_position has been reached. Returns whether the tick must pass its
- * writes to write_pacing_holds(). */
+/* Whether one of the parked heavy writes may be admitted now. If not, progress wakes the worker. */
+bool write_pacing_may_retry(struct worker *worker);
+
+/* Starts a tick in which check_position has been reached, after holds_step(). Returns whether the
+ * tick must pass its writes to write_pacing_holds(). */
 bool write_pacing_begin_tick(struct worker *worker);
 
 /* Returns true if the connection's next request must wait. In that case, sets worker.hold_cause

@@ -52,7 +52,7 @@ void write_token_give_back(struct worker *worker) {
     uint64_t waiting = atomic_exchange(&token->waiting, 0);
     for (uint32_t i = 0; i < node->worker_count; i++) {
         if ((waiting >> i & 1) != 0) {
-            loop_wake(node->workers[i]->loop);
+            parking_wake_worker(node->workers[i], HOLD_TOKEN);
         }
     }
 }

@@ -339,6 +339,7 @@ static void features_tell(struct replica_links *links) {
     }
     limit.used = limit.known;
     features_limit(&links->node->features, FEATURES_OF_REPLICAS, &limit);
+    parking_wake(links->node, HOLD_FEATURES);
 }
 
 static void link_close(struct link_socket *socket) {

@@ -78,6 +78,7 @@ void busy_step(struct worker *worker) {
 
 void busy_end(struct worker *worker) {
     node_state_writable(worker->node)->busy_error = NULL;
+    parking_wake_all(worker->node);
     for (struct list *link; (link = list_pop_front(&worker->put_aside)) != NULL;) {
         list_push_back(&worker->writable, link);
     }

@@ -190,6 +190,8 @@ static void readable(void *context, unsigned events) {
          * again. */
         transport_watch_change(&connection->transport, connection->is_writable ? 0 : LOOP_WRITE);
         connection->is_reading = false;
+        /* The client may have left, or may have to send on before it reads. */
+        parking_wake_connection(connection, HOLDS_ALL & ~HOLD_BIT(HOLD_GATE));
         return;
     }
     /* A busy script polls the loop while its own connection is running. Reading would move the

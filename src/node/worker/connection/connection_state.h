@@ -47,7 +47,7 @@ enum connection_state {
     CONNECTION_READABLE,       /* worker.readable or read_backlog: has input to read */
     CONNECTION_RUNNABLE,       /* worker.runnable or run_backlog: may have requests to execute */
     CONNECTION_GROUPED,        /* worker.group: belongs to the batch that is being executed */
-    CONNECTION_HELD,           /* worker.held: is retried in the next tick */
+    CONNECTION_HELD,           /* worker.parking: waits for a wake-up (parking.h) */
     CONNECTION_SUSPENDED,      /* worker.suspended: waits for the end of CLIENT PAUSE */
     CONNECTION_BLOCKED,        /* worker.blocked: waits for blocking_finish() */
     CONNECTION_POLLING,        /* worker.lookers: blocked on a condition that each tick tests */

@@ -5,7 +5,6 @@
 #include "core/commands/wait.h"
 #include "node/worker/admission.h"
 #include "node/worker/connection/quorum_gate.h"
-#include "node/worker/deadlines.h"
 #include "node/worker/dispatch.h"
 
 /* Returns the monotonic time. */
@@ -89,8 +88,6 @@ bool delay_continues(struct connection *connection) {
     if (!delay_is_for_shard(connection) && !may_block(connection)) {
         return true;
     }
-    /* No event announces a timeout, or the end of the wait for loading or for a lease. */
-    deadlines_add(home, deadline_us_in(DELAY_CHECK_MS));
     if (connection->face == FACE_TUNNEL) {
         return true; /* The entry node watches the client. */
     }
@@ -120,6 +117,24 @@ void delay_before_retry(struct connection *connection) {
     }
 }
 
+/* A visitor is left alone, because only its home worker may look at the socket and the delay. */
+bool delay_needs_timer(const struct connection *connection) {
+    if (connection->is_away || (connection->flags & CONNECTION_WAITED) == 0 ||
+        connection->waits.place.hold == HOLD_GATE || connection->face == FACE_TUNNEL ||
+        !next_request(connection)->is_delayed) {
+        return false;
+    }
+    /* While the socket is watched, a disconnect wakes the request. */
+    return connection->delay.due_ms != 0 ||
+           (delay_is_for_shard(connection) &&
+            !(connection->is_reading && connection->delay.was_awaited));
+}
+
+bool delay_is_over(struct connection *connection) {
+    delay_before_retry(connection);
+    return (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0 || delay_has_expired(connection);
+}
+
 /* Outside of a cluster no other node takes newer writes during the stall, so nothing is dropped. */
 void delay_sweep(struct connection *connection) {
     const enum connection_state state = connection_state(connection);
@@ -133,6 +148,7 @@ void delay_sweep(struct connection *connection) {
         now_ms() - wait.since_us / US_PER_MS >= DELAY_STALL_MS &&
         delay_client_has_left(connection)) {
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+        parking_wake_connection(connection, HOLDS_ALL);
     }
 }
 

@@ -61,7 +61,12 @@ bool delay_is_for_shard(const struct connection *connection);
 bool delay_continues(struct connection *connection);
 /* Called before a held request is retried. Drops the remaining requests if they are abandoned. */
 void delay_before_retry(struct connection *connection);
-/* Does the same for requests behind a reply that waits for the WAL or a quorum. Called about once a
+/* Whether a parked request can time out or be abandoned without an event. Runs on the worker that
+ * has the connection. */
+bool delay_needs_timer(const struct connection *connection);
+/* Whether such a request must be retried now, because one of the two has happened. */
+bool delay_is_over(struct connection *connection);
+/* Drops abandoned requests behind a reply that waits for the WAL or a quorum. Called about once a
  * second. */
 void delay_sweep(struct connection *connection);
 

@@ -23,8 +23,8 @@ void large_replies_note(const struct connection *connection, const struct queued
 /* Ends the wait, if it is for this connection. */
 void large_replies_end_wait(const struct connection *connection);
 
-/* Whether the request must wait under rule 2. If so, sets worker.hold_cause and arranges the next
- * try. Also called under a stop. */
+/* Whether the request must wait under rule 2. If so, schedules a tick. Also called under a
+ * stop. */
 bool large_replies_hold(struct worker *worker, const struct connection *connection,
                         const struct request *request);
 /* Whether the long reads in the worker's store must pause. If so, arranges the next try. */

@@ -3,7 +3,6 @@
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
-#include "node/worker/deadlines.h"
 #include "node/worker/slots/removal.h"
 
 /* Replaces OVERFLOW_STALL_MS while clients stall one after another. Each of them would otherwise
@@ -92,11 +91,6 @@ static bool is_subject(const struct connection *connection) {
 
 /* ---- holding ---- */
 
-void overflow_retry_soon(struct worker *worker) {
-    worker->hold_cause = WAIT_FOR_MEMORY;
-    deadlines_add(worker, deadline_us_in(OVERFLOW_RETRY_MS));
-}
-
 /* Buffers the input of a held client, because many libraries send a whole pipeline before they
  * read. If that is impossible, the worker's clients become its sender in turn. Returns whether this
  * client is the sender, and can only send on if its requests run. */
@@ -146,11 +140,7 @@ bool overflow_holds(struct worker *worker, struct connection *connection) {
         worker->sender_id = worker->sender_id == connection->id ? 0 : worker->sender_id;
         return false;
     }
-    if (take_input(worker, connection)) {
-        return false;
-    }
-    overflow_retry_soon(worker);
-    return true;
+    return !take_input(worker, connection);
 }
 
 bool overflow_hurries(const struct connection *connection) {
@@ -172,12 +162,8 @@ bool overflow_awaits_writes(const struct worker *worker) {
 
 /* Each receiver either catches up or fills its socket, so the wait is short. */
 bool overflow_holds_writes(struct worker *worker, const struct connection *connection) {
-    if (connection->face == FACE_TUNNEL || connection->gather.store_count != 0 ||
-        !overflow_awaits_writes(worker)) {
-        return false;
-    }
-    overflow_retry_soon(worker);
-    return true;
+    return connection->face != FACE_TUNNEL && connection->gather.store_count == 0 &&
+           overflow_awaits_writes(worker);
 }
 
 /* ---- disconnecting ---- */

@@ -64,11 +64,8 @@ void overflow_review(struct worker *worker, bool has_grown);
  * too large. May be called inside a command, and for another worker under a stop. */
 void overflow_check_pushes(struct worker *worker);
 
-/* Sets worker.hold_cause for a request that waits for memory, and arranges its next try. */
-void overflow_retry_soon(struct worker *worker);
-/* Whether the connection's next request must wait for the client to read. If so, sets
- * worker.hold_cause and arranges the next try. May read more input, which moves the arguments of
- * the parsed requests. */
+/* Whether the connection's next request must wait for the client to read. May read more input,
+ * which moves the arguments of the parsed requests. */
 bool overflow_holds(struct worker *worker, struct connection *connection);
 /* Whether the connection, which is at home, has pushes that must be written despite the tick's
  * limits. Only a full socket shows that the client is slow. */
@@ -77,8 +74,7 @@ bool overflow_hurries(const struct connection *connection);
  * because each evicted key may cause further pushes. */
 bool overflow_awaits_writes(const struct worker *worker);
 /* Whether a request that may write or publish must wait, because earlier pushes of this worker have
- * not been offered to their sockets yet. Called while worker.overflows is set. If so, sets
- * worker.hold_cause and arranges the next try. */
+ * not been offered to their sockets yet. Called while worker.overflows is set. */
 bool overflow_holds_writes(struct worker *worker, const struct connection *connection);
 
 #endif

@@ -747,7 +747,7 @@ static void pass(struct worker *worker, struct connection *connection) {
     }
     gate->passed = reply_mark_here(&connection->reply);
     if (was_full && !quorum_gate_is_full(connection)) {
-        loop_wake(worker->loop); /* Its requests go on with the next tick. */
+        parking_wake_connection(connection, HOLD_BIT(HOLD_GATE));
     }
 }
 
@@ -886,6 +886,7 @@ void quorum_gate_progress(void *context) {
         struct worker *worker = node->workers[i];
         if (worker != NULL && atomic_load_explicit(&worker->awaits_quorum, memory_order_relaxed) &&
             atomic_exchange(&worker->awaits_quorum, false)) {
+            parking_wake_worker(worker, HOLD_KEEP);
             loop_wake(worker->loop);
         }
     }

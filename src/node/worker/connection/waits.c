@@ -124,10 +124,11 @@ static void keep_key(struct wait_trail *trail, const struct connection *connecti
 
 /* ---- requests ---- */
 
-/* A new cause ends the wait for the old one. */
+/* A new cause ends the wait for the old one, but the request keeps its place among the others. */
 void waits_hold(struct worker *worker, struct connection *connection, enum wait_cause cause) {
     struct wait_span *held = &connection->waits.held;
-    if ((connection->flags & CONNECTION_WAITED) != 0) {
+    const bool has_waited = (connection->flags & CONNECTION_WAITED) != 0;
+    if (has_waited) {
         if (held->cause == cause) {
             return;
         }
@@ -137,6 +138,9 @@ void waits_hold(struct worker *worker, struct connection *connection, enum wait_
         int64_t now_us = worker->executor.clock_us();
         *held = (struct wait_span){.cause = cause, .since_us = now_us, .until_us = now_us};
         connection->flags |= CONNECTION_WAITED;
+        if (!has_waited) {
+            parking_draw_ticket(worker, connection, now_us);
+        }
     }
 }
 

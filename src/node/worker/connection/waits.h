@@ -17,6 +17,7 @@
 
 #include "base/buffer.h"
 #include "core/execute/wait_causes.h"
+#include "node/worker/parking.h"
 
 #include <stdint.h>
 
@@ -55,8 +56,9 @@ struct client_waits {
     uint64_t answered; /* commands whose replies have passed a gate, or are in a batch */
     uint64_t run_us;   /* of all commands, estimated from the runs that were timed */
     struct wait_trail trail;
-    struct wait_span held;  /* of the next request, with CONNECTION_WAITED */
-    int64_t gated_since_us; /* with is_gated */
+    struct wait_span held;      /* of the next request, with CONNECTION_WAITED */
+    struct parking_place place; /* of that request */
+    int64_t gated_since_us;     /* with is_gated */
     int64_t counted_until_us;
     uint64_t wait_us[WAIT_CAUSES];
 };

@@ -58,7 +58,7 @@ static void wake_calls(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *worker = node->workers[i];
         if (atomic_load(&worker->awaits_chunk) && atomic_exchange(&worker->awaits_chunk, false)) {
-            loop_wake(worker->loop);
+            parking_wake_worker(worker, HOLD_SNAPSHOT);
         }
     }
 }

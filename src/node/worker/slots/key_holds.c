@@ -62,6 +62,7 @@ void key_holds_remove(struct node *node, struct key_hold *hold) {
     if (list_is_linked(&hold->link)) {
         list_remove(&hold->link);
         atomic_fetch_sub(&holds->count, 1);
+        parking_wake(node, HOLD_KEY);
     }
     mutex_unlock(&holds->mutex);
 }

@@ -5,7 +5,7 @@
  * A write that names a held key, in whatever database, waits until it is let go; so does one that
  * names none, since it may mean any (FLUSHALL, SWAPDB, scripts without declared keys). A script
  * may write keys that it does not name, so it waits for all; in a cluster only for those of the
- * slots that it names. What waits is looked at again with each tick of its worker.
+ * slots that it names. The end of any hold wakes all requests that wait for a key.
  *
  * Thread: any. A key is held with the lock of its store, or under a stop. So earlier commands are
  * done, and later ones see the hold.
@@ -42,8 +42,9 @@ void key_holds_free(struct key_holds *holds);
 /* False: another owner holds the key. What this one holds already is not held again; then the hold
  * is not linked. */
 bool key_holds_add(struct node *node, struct key_hold *hold);
-/* If it is linked. What waited for it goes on with key_holds_wake(). */
+/* Ends the hold if it is linked, and wakes the parked requests. */
 void key_holds_remove(struct node *node, struct key_hold *hold);
+/* Makes every worker run a tick, in which blocked commands look at their keys again. */
 void key_holds_wake(struct node *node);
 
 static inline bool key_holds_any(const struct node *node) {

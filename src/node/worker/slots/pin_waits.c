@@ -120,7 +120,8 @@ struct wait {
     bool needs_shard;
     bool is_barred;
     bool is_too_long;
-    bool has_unmarked; /* a mark was removed, so a younger PIN may proceed */
+    bool has_unmarked;    /* a mark was removed, so a younger PIN may proceed */
+    uint16_t locked_slot; /* a slot of the request that is locked, or SLOTS */
 };
 
 /* Begins one attempt of a request that has waited since `ticket_us`. */
@@ -128,6 +129,7 @@ static struct wait wait_of(const struct node *node, int64_t ticket_us, int64_t n
     return (struct wait){
         .node = node,
         .mark = wait_mark_of(ticket_us, now_us),
+        .locked_slot = SLOTS,
         .is_too_long = (now_us - ticket_us) / US_PER_MS >= node->options->cluster_forward_timeout,
     };
 }
@@ -166,8 +168,10 @@ static void update_mark(struct wait *wait, atomic_uint_least64_t *place) {
 /* Bars the request if the slot is locked, or a PIN if an older request waits for the slot. */
 static void look_at_slot(void *context, uint16_t slot) {
     struct wait *wait = context;
+    const bool is_locked = pins_has(wait->node->keyspace->pins, slot);
+    wait->locked_slot = is_locked ? slot : wait->locked_slot;
     wait->is_barred |=
-        pins_has(wait->node->keyspace->pins, slot) ||
+        is_locked ||
         (wait->will_pin && has_older_mark(wait, &wait->node->cluster->pin_waits.marks[slot]));
 }
 
@@ -196,14 +200,106 @@ static void mark_shard(struct wait *wait) {
     }
 }
 
-/* Whether the request must wait until the shard has no slot locks: rule 5 in pin_waits.h. */
-static bool waits_for_shard(struct worker *worker, const struct connection *connection,
-                            const struct request *request) {
-    const struct cluster *cluster = worker->node->cluster;
-    if (!cluster->is_primary) {
+/* Whether a prepared part counts as stuck: rule 5 in pin_waits.h. */
+static bool has_stuck_part(const struct node *node) {
+    return atomic_load(&node->cluster->pin_waits.prepared_age_ms) >= PIN_WAITS_STUCK_MS;
+}
+
+/* ---- the marks of parked requests ---- */
+
+/* A parked request has one claim for each slot that it marks, and then one for the shard. */
+struct claim {
+    int64_t ticket_us;
+    uint16_t slot; /* in the claim for the shard: wait.locked_slot */
+    bool is_for_shard;
+    bool needs_shard;
+    bool was_stuck;
+};
+
+struct claiming {
+    struct buffer *claims;
+    int64_t ticket_us;
+    struct slot_set slots; /* those that have been claimed */
+};
+
+/* Adds a claim for the slot, unless the request has one. */
+static void claim_slot(void *context, uint16_t slot) {
+    struct claiming *claiming = context;
+    if (!slot_set_has(&claiming->slots, slot)) {
+        slot_set_add(&claiming->slots, slot);
+        const struct claim claim = {.ticket_us = claiming->ticket_us, .slot = slot};
+        buffer_append(claiming->claims, &claim, sizeof(claim));
+    }
+}
+
+/* Records the claims of a request that is about to be parked. `last` is its claim for the shard. */
+static void add_claims(struct worker *worker, struct walk walk, const struct request *request,
+                       struct claim last) {
+    struct claiming claiming = {.claims = &worker->pin_claims.claims, .ticket_us = last.ticket_us};
+    if (parking_is_empty(worker, HOLD_PINS)) {
+        buffer_clear(claiming.claims);
+        worker->pin_claims.due_us = deadline_us_in(PIN_WAITS_LOOK_MS);
+    }
+    if (!last.needs_shard) {
+        walk.visit = claim_slot;
+        walk.context = &claiming;
+        walk_request(&walk, request);
+    }
+    buffer_append(claiming.claims, &last, sizeof(last));
+    deadlines_add(worker, worker->pin_claims.due_us);
+}
+
+/* Renews the claim's mark. Returns false instead if its request may not have to wait any more. That
+ * includes a request that is only barred by another mark, since marks lapse without an event. */
+static bool renew(const struct node *node, const struct claim *claim, int64_t now_us) {
+    const struct pins *pins = node->keyspace->pins;
+    struct wait wait = wait_of(node, claim->ticket_us, now_us);
+    wait.needs_shard = claim->needs_shard;
+    wait.is_barred =
+        !claim->is_for_shard ||
+        (claim->needs_shard ? pins_any(pins) && claim->was_stuck == has_stuck_part(node)
+                            : claim->slot < SLOTS && pins_has(pins, claim->slot));
+    if (result_of(&wait) != PIN_WAIT_GOES_ON) {
         return false;
     }
-    const bool is_stuck = atomic_load(&cluster->pin_waits.prepared_age_ms) >= PIN_WAITS_STUCK_MS;
+    if (claim->is_for_shard) {
+        mark_shard(&wait);
+    } else {
+        mark_slot(&wait, claim->slot);
+    }
+    return true;
+}
+
+bool pin_waits_review(struct worker *worker) {
+    struct pin_claims *state = &worker->pin_claims;
+    const int64_t now_us = clock_monotonic_us();
+    if (now_us >= state->due_us) {
+        uint32_t requests = 0;
+        for (size_t at = 0; at < state->claims.length; at += sizeof(struct claim)) {
+            struct claim claim;
+            memcpy(&claim, state->claims.bytes + at, sizeof(claim));
+            if (!renew(worker->node, &claim, now_us)) {
+                return true;
+            }
+            requests += claim.is_for_shard;
+        }
+        if (requests != parking_count(worker, HOLD_PINS)) {
+            return true;
+        }
+        state->due_us = now_us + PIN_WAITS_LOOK_MS * US_PER_MS;
+    }
+    deadlines_add(worker, state->due_us);
+    return false;
+}
+
+/* ---- admission ---- */
+
+/* Whether the request must wait until the shard has no slot locks: rule 5 in pin_waits.h. */
+static bool waits_for_shard(struct worker *worker, const struct connection *connection,
+                            const struct request *request, bool is_stuck) {
+    if (!worker->node->cluster->is_primary) {
+        return false;
+    }
     if (request->needs_shard && !is_stuck) {
         return true; /* This saves another analysis of the source. */
     }
@@ -217,7 +313,8 @@ enum pin_wait pin_waits_admit(struct worker *worker, struct connection *connecti
     struct request *noted = &connection->requests->items[connection->requests->next];
     const int64_t now_us = clock_monotonic_us();
     const int64_t ticket_us = request->awaits_pins ? connection->pin_ticket_us : now_us;
-    noted->needs_shard = waits_for_shard(worker, connection, request);
+    const bool is_stuck = has_stuck_part(node);
+    noted->needs_shard = waits_for_shard(worker, connection, request, is_stuck);
     struct wait wait = wait_of(node, ticket_us, now_us);
     wait.will_pin = will_pin;
     wait.needs_shard = noted->needs_shard;
@@ -243,9 +340,12 @@ enum pin_wait pin_waits_admit(struct worker *worker, struct connection *connecti
     }
     noted->awaits_pins = true;
     connection->pin_ticket_us = ticket_us;
-    /* A pin that ends just before this is seen at the next look. */
-    atomic_fetch_or(&node->cluster->pin_waits.sleepers, worker_bit(worker));
-    deadlines_add(worker, now_us + PIN_WAITS_LOOK_MS * US_PER_MS);
+    add_claims(worker, walk, request,
+               (struct claim){.ticket_us = ticket_us,
+                              .slot = wait.locked_slot,
+                              .is_for_shard = true,
+                              .needs_shard = wait.needs_shard,
+                              .was_stuck = is_stuck});
     return PIN_WAIT_GOES_ON;
 }
 
@@ -276,7 +376,6 @@ enum pin_wait pin_waits_admit_job(const struct node *node, const struct slot_set
 }
 
 void pin_waits_wake(const struct node *node) {
-    atomic_uint_least64_t *sleepers = &node->cluster->pin_waits.sleepers;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *worker = node->workers[i];
         if (worker != NULL &&
@@ -284,15 +383,8 @@ void pin_waits_wake(const struct node *node) {
             loop_wake(worker->loop); /* A blocked command may have its key now. */
         }
     }
-    if (atomic_load_explicit(sleepers, memory_order_relaxed) == 0) {
-        return;
-    }
-    for (uint64_t left = atomic_exchange(sleepers, 0); left != 0; left &= left - 1) {
-        struct worker *worker = node->workers[locks_first(left)];
-        if (worker != NULL) {
-            loop_wake(worker->loop);
-        }
-    }
+    parking_wake(node, HOLD_PINS);
+    parking_wake(node, HOLD_VALIDATION);
 }
 
 /* ---- commands that cannot wait ---- */

@@ -4,8 +4,8 @@
  *  1. A request waits for all of its slots at once, and holds nothing meanwhile.
  *  2. A request that waits marks its slots with its ticket, the time at which it began to wait. No
  *     younger transaction pins a marked slot. So nothing starves.
- *  3. A mark lapses unless its request renews it. So a request that goes elsewhere, or whose client
- *     leaves, need not take its marks back.
+ *  3. A mark lapses unless it is renewed, which a worker does for its parked requests. So a request
+ *     that goes elsewhere, or whose client leaves, need not take its marks back.
  *  4. A request that has waited for cluster-forward-timeout gets an error. That happens only while
  *     the shard that decides a transaction is down.
  *  5. A request that may use any slot (script_needs.h) waits until the shard has no slot locks, and
@@ -20,9 +20,10 @@
 #ifndef TARN_WORKER_PIN_WAITS_H
 #define TARN_WORKER_PIN_WAITS_H
 
+#include "base/buffer.h"
 #include "core/store/pins.h"
 
-#define PIN_WAITS_LOOK_MS 5  /* a waiting request looks again after this time at the latest */
+#define PIN_WAITS_LOOK_MS 5  /* the interval at which waits are checked and marks are renewed */
 #define PIN_WAITS_MARK_MS 25 /* a mark lapses after this time */
 
 #define PIN_WAITS_STUCK_MS 1000 /* a prepared part counts as stuck at this age */
@@ -42,7 +43,6 @@ struct worker;
 
 /* Of a node. Zeroed at first. */
 struct pin_waits {
-    atomic_uint_least64_t sleepers;     /* bits: workers with requests that wait */
     atomic_uint_least64_t marks[SLOTS]; /* a ticket, and when it was renewed; 0: none */
     atomic_uint_least64_t shard_mark;   /* of the oldest request that waits for the whole shard */
     atomic_uint_least64_t oldest_mark;  /* of the oldest request that waits for anything */
@@ -53,6 +53,12 @@ struct pin_waits {
     /* As of the resolver's last round: open_transactions.h. */
     atomic_uint prepared_count;
     atomic_int_least64_t prepared_age_ms;
+};
+
+/* What a worker needs to renew the marks of its parked requests without retrying them. */
+struct pin_claims {
+    struct buffer claims; /* an array of struct claim */
+    int64_t due_us;       /* of the next renewal */
 };
 
 /* Calls `visit` with each slot that a transaction over shards pins for the connection's queue and
@@ -73,6 +79,9 @@ enum pin_wait { PIN_WAIT_NONE, PIN_WAIT_GOES_ON, PIN_WAIT_IS_TOO_LONG };
 /* Whether the request must wait. `will_pin`: it is a PIN, which also waits behind older marks. */
 enum pin_wait pin_waits_admit(struct worker *worker, struct connection *connection,
                               const struct request *request, bool will_pin);
+/* Renews the marks of the worker's parked requests if that is due. Returns true if the requests
+ * must be retried instead, because one has left, has timed out, or may be able to run. */
+bool pin_waits_review(struct worker *worker);
 /* Whether another worker has locked a slot that the running request needs, since its admission. The
  * caller holds the write token, so no further slot can be locked. */
 bool pin_waits_is_overtaken(struct worker *worker, const struct connection *connection);
@@ -84,7 +93,7 @@ enum pin_wait pin_waits_admit_job(const struct node *node, const struct slot_set
  * command of a script, or a blocked one. `connection` is NULL for the latter. */
 bool pin_waits_bar(const struct node *node, const struct connection *connection, uint32_t database,
                    const struct queued_command *command);
-/* Pins have ended: wakes the workers whose requests wait. Any thread. */
+/* Pins have ended: wakes the requests that wait. Any thread. */
 void pin_waits_wake(const struct node *node);
 
 #endif

@@ -25,6 +25,7 @@ void slot_holds_set(struct node *node, const struct slot_set *slots, enum slot_h
             holds->strongest_owned = stronger(holds->strongest_owned, holds->levels[slot]);
         }
     }
+    parking_wake(node, HOLD_SLOT);
     key_holds_wake(node);
 }
 
@@ -84,9 +85,14 @@ static uint8_t hold_of_request(const struct worker *worker, const struct connect
     return strongest;
 }
 
-/* The timer only has to end the loop's wait: each tick runs the held requests again. */
+/* Timer callback: wakes the worker's slowed writes. */
 static void window_is_due(void *context) {
-    (void)context;
+    parking_wake_worker(context, HOLD_SLOT);
+}
+
+bool slot_holds_window_is_due(struct worker *worker) {
+    return loop_timer_is_running(&worker->slow_timer) &&
+           worker->boot_ms - worker->slow_window_ms >= SLOT_HOLD_SLOW_PERIOD_MS;
 }
 
 /* Whether slowed writes may run in this millisecond. If not, sets a timer for the next chance. */

@@ -45,6 +45,9 @@ void slot_holds_set(struct node *node, const struct slot_set *slots, enum slot_h
  * request that is only slowed. */
 bool slot_holds_delay(struct worker *worker, const struct connection *connection,
                       const struct request *request);
+/* Whether slowed writes may run although their timer has not fired yet. New writes would otherwise
+ * use the window before the parked ones. */
+bool slot_holds_window_is_due(struct worker *worker);
 /* Whether a blocked command must stay blocked although its key is ready. */
 bool slot_holds_keep_blocked(const struct worker *worker, uint32_t database,
                              const struct queued_command *command);

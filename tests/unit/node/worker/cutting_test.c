@@ -162,6 +162,7 @@ START_TEST(writes_to_a_half_done_slot_wait_when_the_queue_is_over_full) {
         peer_expect(&writers[i], "");
     }
     ck_assert_uint_eq(queued(&node), full);
+    workers_expect_parked(node.logged.workers, 0, HOLD_SNAPSHOT);
     store_all(&node);
     worker_tick(node.worker);
     workers_settle(node.logged.workers);

@@ -43,6 +43,7 @@ static void limit(struct workers *workers, enum features_side side, unsigned use
     struct features_limit limit = {.used = used, .known = known};
     snprintf(limit.behind, sizeof(limit.behind), "%s", behind);
     features_limit(&workers->node.features, side, &limit);
+    parking_wake(&workers->node, HOLD_FEATURES);
 }
 
 static void expect(struct workers *workers, const struct peer *peer, const char *command,
@@ -84,6 +85,7 @@ START_TEST(it_waits_while_the_cluster_agrees_on_what_all_know) {
     expect(workers, &peer, "NOVEL key 1\r\n", "");
     ck_assert_uint_eq(atomic_load(&workers->node.features.wanted), FEATURES_PROBE);
     expect(workers, &other, "SET key 2\r\n", "+OK\r\n");
+    workers_expect_parked(workers, 0, HOLD_FEATURES);
     limit(workers, FEATURES_OF_CLUSTER, FEATURES_PROBE, FEATURES_PROBE, "");
     ck_assert_uint_eq(atomic_load(&workers->node.features.wanted), 0);
     workers_settle(workers);

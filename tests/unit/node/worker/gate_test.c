@@ -304,6 +304,7 @@ START_TEST(requests_behind_a_reply_that_waits_do_not_run) {
     peer_say(&peer, "SET a 2\r\nGET a\r\n");
     settle(&logged);
     ck_assert_uint_eq(peer.connection->commands, 1);
+    workers_expect_parked(logged.workers, 0, HOLD_GATE);
     logged_write(&logged);
     settle(&logged);
     peer_expect(&peer, "+OK\r\n");
@@ -410,6 +411,7 @@ START_TEST(a_full_log_holds_writes_and_lets_reads_go) {
     ck_assert_uint_eq(oplog_end_position(logged.oplog), before);
     ck_assert_uint_eq(writer.connection->commands, 0);
     ck_assert_uint_eq(workers_at(logged.workers, 0)->writes_held, 2);
+    workers_expect_parked(logged.workers, 0, HOLD_LOG_SPACE);
     peer_expect(&reader, "$-1\r\n+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n");
     logged_sync(&logged);
     settle(&logged);

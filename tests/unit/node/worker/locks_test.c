@@ -159,6 +159,8 @@ START_TEST(nobody_travels_to_a_stalled_worker_or_heeds_its_reservation) {
     workers_tick(workers, 0);
     peer_expect(&peer, "");
     ck_assert_int_eq(waits_current(peer.connection).cause, WAIT_FOR_STORE);
+    atomic_store(&workers_at(workers, 2)->locks.long_since_ms, 1);
+    workers_expect_parked(workers, 0, HOLD_STORE);
     make_free(workers);
     worker_tick(workers_at(workers, 0)); /* Its timer wakes it. */
     peer_expect(&peer, "+OK\r\n");

@@ -257,6 +257,7 @@ END_TEST
 static void set_levels(const struct scene *scene, unsigned used, unsigned known) {
     features_limit(&scene->workers->node.features, FEATURES_OF_CLUSTER,
                    &(struct features_limit){.used = used, .known = known, .behind = "old"});
+    parking_wake(&scene->workers->node, HOLD_FEATURES);
 }
 
 START_TEST(an_extended_stream_waits_for_its_level_after_it_is_decoded) {
@@ -280,6 +281,7 @@ START_TEST(an_extended_stream_waits_for_its_level_after_it_is_decoded) {
         tick(&scene);
     }
     ask(&scene, "EXISTS key\r\n", ":0\r\n");
+    workers_expect_parked(scene.workers, 0, HOLD_FEATURES);
     set_levels(&scene, FEATURES_AGING, FEATURES_AGING);
     await(&scene, &scene.sender, "+OK\r\n");
     expect_copy(&scene);

@@ -562,6 +562,7 @@ START_TEST(requests_wait_when_too_many_replies_are_held) {
     peer_say(&peer, "PING\r\n");
     settle(&logged);
     ck_assert_uint_eq(peer.connection->commands, commands);
+    workers_expect_parked(logged.workers, 0, HOLD_GATE);
     confirm(&logged);
     ck_assert_uint_eq(peer.connection->commands, commands + 1);
     char got[65536];

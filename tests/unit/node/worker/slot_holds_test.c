@@ -120,6 +120,7 @@ START_TEST(without_a_leader_a_held_request_is_refused) {
     hold(SLOT_B, SLOT_HOLD_ALL);
     expect("GET b\r\n", "");
     cluster.state.lacks_leader = true;
+    parking_wake_all(&workers->node); /* A stop changes that state. */
     expect("", "-CLUSTERDOWN The cluster is down\r\n");
     end();
 }

@@ -123,6 +123,23 @@ static inline void workers_settle(struct workers *workers) {
     }
 }
 
+/* Asserts that worker `i` has a request parked for the cause, and that its ticks retry nothing. */
+static inline void workers_expect_parked(struct workers *workers, uint32_t i, enum hold hold) {
+    struct worker *worker = workers_at(workers, i);
+    struct parking *parking = &worker->parking;
+    const bool checks_wake_ups = parking->checks_wake_ups;
+    parking->checks_wake_ups = false;
+    workers_tick(workers, i); /* A cause's first request is retried once. */
+    const uint64_t retries = parking->retries;
+    for (int round = 0; round < 20; round++) {
+        loop_timer_stop(worker->loop, &parking->timer);
+        workers_tick(workers, i);
+    }
+    ck_assert(!parking_is_empty(worker, hold));
+    ck_assert_uint_eq(parking->retries, retries);
+    parking->checks_wake_ups = checks_wake_ups;
+}
+
 static inline struct peer peer_new(struct workers *workers, uint32_t home) {
     int fds[2];
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);

@@ -81,6 +81,7 @@ static void check_overtaking(struct fixture *fixture) {
     saturate(fixture, &fixture->peers[0]);
     ask(fixture, &fixture->peers[1], "SET a 1\r\nSTRLEN large\r\n", OK ":1048576\r\n");
     ck_assert_uint_eq(fixture->worker->writes_held, 1);
+    workers_expect_parked(fixture->logged.workers, 0, HOLD_LOG_BACKLOG);
     ck_assert(atomic_load(&fixture->worker->awaits_log));
     logged_sync(&fixture->logged);
     serve(fixture);
@@ -236,6 +237,7 @@ static void outrun_replica(struct fixture *fixture, const struct peer *peer) {
     }
     ck_assert_int_eq(cause_of(peer), WAIT_FOR_QUORUM);
     peer->connection->pacing.quorum_due_us = INT64_MAX;
+    fixture->worker->pacing.quorum_due_us = INT64_MAX;
 }
 
 START_TEST(a_large_write_waits_for_a_lagging_quorum_but_not_for_a_failed_one) {
@@ -254,7 +256,9 @@ START_TEST(a_large_write_waits_for_a_lagging_quorum_but_not_for_a_failed_one) {
     ck_assert_int_eq(cause_of(peer), WAIT_FOR_NOTHING);
 
     outrun_replica(&fixture, peer);
+    workers_expect_parked(fixture.logged.workers, 0, HOLD_QUORUM_BACKLOG);
     peer->connection->pacing.quorum_due_us = 1;
+    fixture.worker->pacing.quorum_due_us = 1;
     serve(&fixture);
     send_large(&fixture, peer);
     ck_assert_int_eq(cause_of(peer), WAIT_FOR_NOTHING);
