@@ -506,9 +506,10 @@ static bool has_passed_gates(struct worker *worker, struct connection *connectio
         (connection->flags & CONNECTION_HAS_WRITTEN) != 0 && oplog_batch_bytes(&worker->batch) != 0;
     if (is_open || connection->is_gated || !cluster_may_leave(worker, connection)) {
         connection_mark_output(connection); /* Without the lease, writing closes the client. */
+        /* The append is over by the next tick, so that wait needs no wake-up. */
         parking_park(worker, connection,
                      connection->is_gated ? HOLD_GATE
-                     : is_open            ? HOLD_SCRIPT
+                     : is_open            ? HOLD_WOKEN
                                           : HOLD_LEASE);
         return false;
     }

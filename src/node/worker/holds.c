@@ -5,6 +5,7 @@
 #include "node/worker/cold/compressing.h"
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
+#include "node/worker/deadlines.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/housekeeping.h"
@@ -40,7 +41,9 @@ static bool large_reply_has_left(struct worker *worker) {
     return !worker->overflows || !large_replies_pause_reads(worker) || at_timer(worker);
 }
 
+/* This tick's write stage may end the wait, so another tick must follow. */
 static bool receivers_have_caught_up(struct worker *worker) {
+    deadlines_add(worker, deadline_us_in(OVERFLOW_RETRY_MS));
     return !worker->overflows || !overflow_awaits_writes(worker);
 }
 

@@ -63,7 +63,7 @@ static void enqueue(struct worker *worker, struct connection *connection, enum h
 }
 
 void parking_park(struct worker *worker, struct connection *connection, enum hold hold) {
-    ASSERT(hold != HOLD_WOKEN && hold < HOLDS);
+    ASSERT(hold < HOLDS);
     if ((connection->flags & CONNECTION_WAITED) == 0) {
         parking_draw_ticket(worker, connection, worker->executor.clock_us());
     }

@@ -3,6 +3,7 @@
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/deadlines.h"
 #include "node/worker/slots/removal.h"
 
 /* Replaces OVERFLOW_STALL_MS while clients stall one after another. Each of them would otherwise
@@ -162,8 +163,12 @@ bool overflow_awaits_writes(const struct worker *worker) {
 
 /* Each receiver either catches up or fills its socket, so the wait is short. */
 bool overflow_holds_writes(struct worker *worker, const struct connection *connection) {
-    return connection->face != FACE_TUNNEL && connection->gather.store_count == 0 &&
-           overflow_awaits_writes(worker);
+    if (connection->face == FACE_TUNNEL || connection->gather.store_count != 0 ||
+        !overflow_awaits_writes(worker)) {
+        return false;
+    }
+    deadlines_add(worker, deadline_us_in(OVERFLOW_RETRY_MS));
+    return true;
 }
 
 /* ---- disconnecting ---- */

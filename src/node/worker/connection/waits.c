@@ -159,6 +159,9 @@ void waits_end_hold(struct worker *worker, struct connection *connection) {
         keep_key(&batch.trail, connection, request, batch.end);
     }
     waits_count(worker, connection, &batch, connection->waits.held);
+    if (connection->waits.held.cause == WAIT_FOR_MEMORY && worker->parking.occupied != 0) {
+        loop_wake(worker->loop); /* The next tick retries the requests that waited after it. */
+    }
 }
 
 /* ---- replies ---- */

@@ -6,6 +6,7 @@
 #include "core/transactions/wait_mark.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
+#include "node/worker/connection/overflow.h"
 #include "node/worker/holds.h"
 #include "node/worker/housekeeping.h"
 #include "node/worker/slots/key_holds.h"
@@ -219,6 +220,62 @@ START_TEST(requests_are_not_retried_until_their_cause_ends) {
 }
 END_TEST
 
+/* ---- memory ---- */
+
+/* Makes the memory outside of the stores exceed maxmemory by far more than the allowance. */
+static void overflow(void) {
+    workers->store_options.maxmemory = 1;
+    atomic_store(&node->counters.memory_counted_bytes, 100 * OVERFLOW_ALLOWANCE_BYTES);
+    worker->clients_due_bytes = INT64_MAX / 2; /* No client is evicted. */
+    worker->clients_step_bytes = INT64_MAX / 2;
+    worker->overflows = true;
+}
+
+/* Stores a value that is much larger than a socket's buffer. */
+static void store_large_value(void) {
+    say(0, "SETRANGE b 4000000 x\r\n");
+    peer_expect(&peers[0], ":4000001\r\n");
+}
+
+START_TEST(a_request_behind_unread_replies_is_retried_when_its_client_reads) {
+    begin(1);
+    store_large_value();
+    overflow();
+    say(0, "GET b\r\nPING\r\n");
+    workers_expect_parked(workers, 0, HOLD_OUTPUT);
+    const uint64_t commands = peers[0].connection->commands;
+    static char reply[65536];
+    while (recv(peers[0].fd, reply, sizeof(reply), 0) > 0) {
+        loop_timer_stop(worker->loop, &worker->parking.timer);
+        workers_tick(workers, 0);
+    }
+    ck_assert_uint_eq(peers[0].connection->commands, commands + 1);
+    end();
+}
+END_TEST
+
+START_TEST(a_large_reply_is_not_retried_until_the_one_before_it_has_left) {
+    begin(1);
+    say(0, "SETRANGE b 1000 x\r\n");
+    struct buffer request = BUFFER_EMPTY;
+    buffer_append_string(&request, "MGET");
+    for (int i = 0; i < 1000; i++) {
+        buffer_append_string(&request, " b");
+    }
+    buffer_append(&request, "\r\n", sizeof("\r\n"));
+    overflow();
+    say(1, request.bytes);
+    atomic_store(&node->counters.large_replies.end_us, INT64_MAX);
+    say(2, request.bytes);
+    workers_expect_parked(workers, 0, HOLD_LARGE_REPLY);
+    connection_close(peers[1].connection);
+    workers_tick(workers, 0);
+    ck_assert_uint_eq(peers[2].connection->commands, 1);
+    buffer_free(&request);
+    end();
+}
+END_TEST
+
 START_TEST(only_the_first_write_is_retried_while_no_memory_is_freed) {
     begin(3);
     for (int i = 0; i < 1000; i++) {
@@ -248,7 +305,8 @@ START_TEST(only_the_first_write_is_retried_while_no_memory_is_freed) {
     workers->store_options.maxmemory = 0;
     locks_release(workers_at(workers, 2));
     workers_tick(workers, 0);
-    workers_tick(workers, 0);
+    loop_timer_stop(worker->loop, &worker->parking.timer);
+    worker_tick(worker); /* The first write has woken the worker for the others. */
     for (int i = 0; i < PEERS; i++) {
         peer_expect(&peers[i], OK);
     }
@@ -408,6 +466,8 @@ int main(void) {
     tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
     tcase_add_loop_test(tcase, requests_are_not_retried_until_their_cause_ends, 0,
                         UNIT_COUNT(causes));
+    tcase_add_test(tcase, a_request_behind_unread_replies_is_retried_when_its_client_reads);
+    tcase_add_test(tcase, a_large_reply_is_not_retried_until_the_one_before_it_has_left);
     tcase_add_test(tcase, only_the_first_write_is_retried_while_no_memory_is_freed);
     tcase_add_test(tcase, requests_keep_their_order_when_their_cause_changes);
     tcase_add_test(tcase, a_command_that_may_change_the_node_retries_all_and_a_report_does_not);
