@@ -143,6 +143,34 @@ struct database_spec {
     const char *keyword; /* only those behind this word; or NULL */
 };
 
+/* How a command runs if it needs several shards (node/transactions/README.md). */
+enum cross_shard_strategy {
+    CROSS_SHARD_COPY, /* on a copy of its keys. A session command is refused */
+    /* Each shard gets the command with its own keys. */
+    CROSS_SHARD_SPLIT_VALUES,    /* MGET */
+    CROSS_SHARD_SPLIT_DOCUMENTS, /* JSON.MGET: a path follows the keys */
+    CROSS_SHARD_SPLIT_PAIRS,     /* MSET */
+    CROSS_SHARD_SPLIT_SUM,       /* DEL */
+    CROSS_SHARD_SPLIT_WATCH,
+    /* Each shard gets the whole command. */
+    CROSS_SHARD_ALL_FIRST, /* FLUSHALL */
+    CROSS_SHARD_ALL_SUM,   /* DBSIZE */
+    CROSS_SHARD_ALL_NAMES, /* KEYS */
+    CROSS_SHARD_ALL_ANY,   /* RANDOMKEY */
+    /* These refine CROSS_SHARD_COPY. Most of them need only a part of their values. */
+    CROSS_SHARD_FIRST_KEY,     /* BLPOP: runs on the first key that exists */
+    CROSS_SHARD_STREAMS,       /* XREAD: runs on each stream */
+    CROSS_SHARD_GROUP_STREAMS, /* XREADGROUP: likewise, if each stream has the group */
+    CROSS_SHARD_MOVE_ELEMENT,  /* LMOVE */
+    CROSS_SHARD_MOVE_ELEMENTS, /* LMOVEM */
+    CROSS_SHARD_MOVE_MEMBER,   /* SMOVE */
+    CROSS_SHARD_INTERSECTION,
+    CROSS_SHARD_DIFFERENCE,
+    CROSS_SHARD_IF_FREE,   /* RENAMENX: needs the source only if the destination is missing */
+    CROSS_SHARD_EACH_KEY,  /* JSON.MSET: each key's shard computes its result */
+    CROSS_SHARD_SETS_TTLS, /* MSETEX: each key expires by its own shard's clock */
+};
+
 /* The specs of a command whose only key is its first argument. */
 #define COMMAND_FIRST_KEY(flags_of_key)                                                            \
     {                                                                                              \
@@ -182,6 +210,14 @@ struct command {
     bool (*skips_value)(const struct span *args, uint32_t args_count, struct span key);
     enum command_channels channels;
     struct database_spec databases;
+    enum cross_shard_strategy cross_shard;
+    int timeout_index; /* of a blocking command's timeout in seconds; -1: the last; 0: none */
+    /* The Sentinel port has it, too. ACL, SHUTDOWN and most of CLIENT are left out, because there
+     * they would act on the node that has the data. */
+    bool is_at_sentinel;
+    /* Runs before the node has its cluster's users, so it must show no data or secret. Only CLUSTER
+     * MEET changes anything, and the other node must pass the bus's authentication. */
+    bool is_for_inspection;
     const char *group; /* COMMAND DOCS: "string", "generic", ... */
     const char *since; /* Redis' version */
     const char *complexity;

@@ -66,24 +66,10 @@ static int64_t block_option_ms(const struct span *args, uint32_t args_count) {
     return timeout_ms;
 }
 
-/* Returns the index of the timeout in seconds, or 0 if the command has none. */
-static uint32_t timeout_index(const struct command *command, uint32_t args_count) {
-    static const struct {
-        const char *name;
-        uint32_t index; /* 0: the last argument */
-    } rows[] = {{"blpop", 0},  {"brpop", 0},   {"bzpopmin", 0}, {"bzpopmax", 0}, {"brpoplpush", 0},
-                {"blmove", 0}, {"blmovem", 5}, {"blmpop", 1},   {"bzmpop", 1}};
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        if (strcmp(rows[i].name, command->name) == 0) {
-            return rows[i].index == 0 ? args_count - 1 : rows[i].index;
-        }
-    }
-    return 0;
-}
-
 int64_t wait_timeout_ms(const struct command *command, const struct span *args,
                         uint32_t args_count) {
-    const uint32_t index = timeout_index(command, args_count);
+    const uint32_t index =
+        command->timeout_index < 0 ? args_count - 1 : (uint32_t)command->timeout_index;
     long double timeout_ms = 0;
     long double seconds = 0;
     if (index != 0 && number_parse_long_double(args[index], &seconds)) {

@@ -22,15 +22,13 @@
 
 /* The way of a command over several shards whose keys no earlier command has written. */
 static enum way way_of(const struct plan_command *planned) {
-    static const char *const pops[] = {"blpop",    "brpop",    "lmpop", "blmpop",
-                                       "bzpopmin", "bzpopmax", "zmpop", "bzmpop"};
-    for (size_t i = 0; i < sizeof(pops) / sizeof(pops[0]); i++) {
-        if (is_named(planned, pops[i])) {
-            return WAY_FIRST_KEY;
-        }
+    if (has_strategy(planned, CROSS_SHARD_FIRST_KEY)) {
+        return WAY_FIRST_KEY;
     }
-    return is_named(planned, "xread") || is_named(planned, "xreadgroup") ? WAY_STREAMS
-                                                                         : WAY_SCRATCH;
+    return has_strategy(planned, CROSS_SHARD_STREAMS) ||
+                   has_strategy(planned, CROSS_SHARD_GROUP_STREAMS)
+               ? WAY_STREAMS
+               : WAY_SCRATCH;
 }
 
 /* The view of its source that LMOVE or one of its kin needs. */
@@ -50,18 +48,19 @@ static void view_source_list(const struct plan_command *planned, struct fetch *f
 static void choose_view(const struct plan_command *planned, enum way way,
                         const struct mention *mention, struct fetch *fetch) {
     const struct queued_command *command = &planned->command;
-    const bool moves_elements = strstr(row_of(planned)->name, "lmove") != NULL ||
-                                strstr(row_of(planned)->name, "rpoplpush") != NULL;
+    const bool moves_elements = has_strategy(planned, CROSS_SHARD_MOVE_ELEMENT) ||
+                                has_strategy(planned, CROSS_SHARD_MOVE_ELEMENTS);
     if (way == WAY_STREAMS) {
         fetch->view = CARRIAGE_MARK;
-        for (uint32_t i = 1; is_named(planned, "xreadgroup") && i + 1 < mention->argument; i++) {
+        for (uint32_t i = 1;
+             has_strategy(planned, CROSS_SHARD_GROUP_STREAMS) && i + 1 < mention->argument; i++) {
             if (fetch->group.bytes == NULL && span_is(command->args[i], "group")) {
                 fetch->group = command->args[i + 1];
             }
         }
     } else if (moves_elements && mention->argument == 1) {
         view_source_list(planned, fetch);
-    } else if (is_named(planned, "smove")) {
+    } else if (has_strategy(planned, CROSS_SHARD_MOVE_MEMBER)) {
         fetch->view = CARRIAGE_MEMBER;
         fetch->argument = command->args[3];
     } else if (way == WAY_FIRST_KEY || moves_elements || mention->is_replaced) {
@@ -143,17 +142,11 @@ static struct fetch *add_fetch(struct carrying *carrying, uint32_t key) {
     return fetch_at(carrying, fetches_count(carrying) - 1);
 }
 
-/* Whether the command moves one element from a list to another. */
-static bool moves_one_element(const struct plan_command *planned) {
-    return is_named(planned, "lmove") || is_named(planned, "blmove") ||
-           is_named(planned, "rpoplpush") || is_named(planned, "brpoplpush");
-}
-
 /* Widens a view for one more command in the scratch. Moves that take their elements from one end of
  * a list need only so many elements. Any other mix needs the whole value. */
 static void widen_view(const struct plan_command *planned, const struct mention *mention,
                        struct fetch *fetch) {
-    fetch->is_only_moved &= moves_one_element(planned);
+    fetch->is_only_moved &= has_strategy(planned, CROSS_SHARD_MOVE_ELEMENT);
     if (fetch->is_only_moved && mention->argument == 1) {
         struct fetch own = {.view = CARRIAGE_WHOLE};
         view_source_list(planned, &own);
@@ -189,7 +182,7 @@ static void list_fetches(struct carrying *carrying) {
             fetch->command = command;
             if (way != WAY_SCRATCH || !carrying->finds_keys) {
                 choose_view(planned, way, mention, fetch);
-                fetch->is_only_moved = moves_one_element(planned);
+                fetch->is_only_moved = has_strategy(planned, CROSS_SHARD_MOVE_ELEMENT);
                 fetch->pops_count = fetch->is_only_moved && mention->argument == 1;
             }
             if (way == WAY_SCRATCH) {
@@ -548,7 +541,7 @@ static void add_on_streams(struct carrying *carrying, uint32_t index) {
     const struct span *args = planned->command.args;
     const uint32_t count = mentions->first[index + 1] - mentions->first[index];
     const uint32_t first_key = mentions->items[mentions->first[index]].argument;
-    const bool is_of_group = is_named(planned, "xreadgroup");
+    const bool is_of_group = has_strategy(planned, CROSS_SHARD_GROUP_STREAMS);
     struct span first_marks = carrying->first_marks;
     planned->merge = MERGE_STREAMS;
     buffer_clear(&carrying->marks);

@@ -91,9 +91,10 @@ static inline const struct command *row_of(const struct plan_command *planned) {
     return planned->command.command->command;
 }
 
-/* Whether the command has this lowercase name. */
-static inline bool is_named(const struct plan_command *planned, const char *name) {
-    return strcmp(row_of(planned)->name, name) == 0;
+/* Whether the command's row has this strategy. */
+static inline bool has_strategy(const struct plan_command *planned,
+                                enum cross_shard_strategy strategy) {
+    return row_of(planned)->cross_shard == strategy;
 }
 
 #endif

@@ -24,15 +24,13 @@ static struct fetch *fetch_for(const struct carrying *carrying, uint32_t mention
 /* Returns the way that the command can take if its inputs allow it. */
 static enum way narrow_way_of(const struct plan *plan, const struct plan_command *planned) {
     const struct queued_command *command = &planned->command;
-    const char *name = row_of(planned)->name;
-    const struct span operation = span_of_string(name[0] == 's' || name[0] == 'z' ? name + 1 : "");
-    if (span_starts_with(operation, span_of_string("inter"))) {
+    if (has_strategy(planned, CROSS_SHARD_INTERSECTION)) {
         return WAY_INTERSECTION;
     }
-    if (span_starts_with(operation, span_of_string("diff"))) {
+    if (has_strategy(planned, CROSS_SHARD_DIFFERENCE)) {
         return WAY_DIFFERENCE;
     }
-    if (is_named(planned, "renamenx") || is_named(planned, "move") || is_named(planned, "copy")) {
+    if (has_strategy(planned, CROSS_SHARD_IF_FREE)) {
         bool replaces = false;
         for (uint32_t i = 3; i < command->args_count; i++) {
             replaces |= span_is(command->args[i], "replace");
@@ -43,7 +41,7 @@ static enum way narrow_way_of(const struct plan *plan, const struct plan_command
         permission_confines(plan->connection, command)) {
         return WAY_SCRATCH;
     }
-    return is_named(planned, "json.mset") ? WAY_EACH_KEY : WAY_PREVIEW;
+    return has_strategy(planned, CROSS_SHARD_EACH_KEY) ? WAY_EACH_KEY : WAY_PREVIEW;
 }
 
 /* Returns the mentions on which a command's result depends. There are none for a preview that has

@@ -16,26 +16,21 @@
 
 /* How a command is cut if it needs several shards. */
 struct cut {
-    const char *name;
     uint32_t step; /* arguments for each key; 0: each shard gets the whole command */
     enum merge merge;
     const char *piece; /* what the shards run, for a command that only a plan can cut */
 };
 
 static const struct cut cuts[] = {
-    {"json.mget", 1, MERGE_VALUES, "json.mget"},
-    {"mget", 1, MERGE_VALUES, NULL},
-    {"mset", 2, MERGE_FIRST, NULL},
-    {"del", 1, MERGE_SUM, NULL},
-    {"unlink", 1, MERGE_SUM, NULL},
-    {"exists", 1, MERGE_SUM, NULL},
-    {"touch", 1, MERGE_SUM, NULL},
-    {"flushall", 0, MERGE_FIRST, NULL},
-    {"flushdb", 0, MERGE_FIRST, NULL},
-    {"dbsize", 0, MERGE_SUM, NULL},
-    {"keys", 0, MERGE_NAMES, NULL},
-    {"randomkey", 0, MERGE_ANY, NULL},
-    {"watch", 1, MERGE_FIXED, HELPER_EXISTS},
+    [CROSS_SHARD_SPLIT_VALUES] = {1, MERGE_VALUES, NULL},
+    [CROSS_SHARD_SPLIT_DOCUMENTS] = {1, MERGE_VALUES, "json.mget"},
+    [CROSS_SHARD_SPLIT_PAIRS] = {2, MERGE_FIRST, NULL},
+    [CROSS_SHARD_SPLIT_SUM] = {1, MERGE_SUM, NULL},
+    [CROSS_SHARD_SPLIT_WATCH] = {1, MERGE_FIXED, HELPER_EXISTS},
+    [CROSS_SHARD_ALL_FIRST] = {0, MERGE_FIRST, NULL},
+    [CROSS_SHARD_ALL_SUM] = {0, MERGE_SUM, NULL},
+    [CROSS_SHARD_ALL_NAMES] = {0, MERGE_NAMES, NULL},
+    [CROSS_SHARD_ALL_ANY] = {0, MERGE_ANY, NULL},
 };
 
 /* ---- the shards of a request ---- */
@@ -254,14 +249,20 @@ void plan_clear_parts(struct plan *plan) {
 
 /* ---- cutting ---- */
 
+/* The row of `cuts` for the command's strategy, or NULL. */
+static const struct cut *cut_of(const struct command *row) {
+    const bool is_cut =
+        row->cross_shard != CROSS_SHARD_COPY && row->cross_shard < sizeof(cuts) / sizeof(cuts[0]);
+    return is_cut ? &cuts[row->cross_shard] : NULL;
+}
+
 bool plan_finds_key_cut(const struct command *row, struct key_cut *cut) {
-    for (size_t i = 0; i < sizeof(cuts) / sizeof(cuts[0]); i++) {
-        if (cuts[i].step != 0 && cuts[i].piece == NULL && strcmp(cuts[i].name, row->name) == 0) {
-            *cut = (struct key_cut){.step = cuts[i].step, .merge = cuts[i].merge};
-            return row->keys[0].flags != 0;
-        }
+    const struct cut *found = cut_of(row);
+    if (found == NULL || found->step == 0 || found->piece != NULL) {
+        return false;
     }
-    return false;
+    *cut = (struct key_cut){.step = found->step, .merge = found->merge};
+    return true;
 }
 
 /* The piece of a command for one part. */
@@ -318,7 +319,8 @@ static void add_by_key(struct plan *plan, struct plan_command *planned, const st
         if (counts[i] != 0) {
             struct plan_piece piece = piece_of(plan, planned, &plan->parts[i]);
             piece.args_count = 1 + counts[i] + command->args_count - end;
-            reply_bulk_string(plan_add(plan, &piece), cut->piece != NULL ? cut->piece : cut->name);
+            reply_bulk_string(plan_add(plan, &piece),
+                              cut->piece != NULL ? cut->piece : command->command->full_name);
         }
     }
     for (uint32_t i = 1; i < end; i++) {
@@ -333,21 +335,11 @@ static void add_by_key(struct plan *plan, struct plan_command *planned, const st
     memory_free(counts);
 }
 
-/* The row of `cuts` for the command, or NULL. */
-static const struct cut *cut_of(const struct command_entry *entry) {
-    for (size_t i = 0; i < sizeof(cuts) / sizeof(cuts[0]); i++) {
-        if (strcmp(entry->full_name, cuts[i].name) == 0) {
-            return &cuts[i];
-        }
-    }
-    return NULL;
-}
-
 /* Cuts a command that needs several shards. */
 static void cut_over_shards(struct plan *plan, struct plan_command *planned) {
     const struct queued_command *command = &planned->command;
     const struct command *row = command->command->command;
-    const struct cut *cut = cut_of(command->command);
+    const struct cut *cut = cut_of(row);
     if (cut == NULL && (row->rules & RULE_RUNS_SCRIPT) != 0) {
         plan->error = SCRIPT_CROSSES_SHARDS;
         script_evidence_record_refusal(plan->connection->home, plan->connection, planned->database,
@@ -370,7 +362,7 @@ static void cut_over_shards(struct plan *plan, struct plan_command *planned) {
         planned->merge = MERGE_FIXED;
         reply_clear(&planned->fixed);
         reply_error_format(&planned->fixed, "ERR wrong number of arguments for '%s' command",
-                           cut->name);
+                           row->name);
         for (uint32_t i = 1; i < command->args_count; i += cut->step) {
             plan_add_name(plan, planned->database, command->args[i]); /* No part may be empty. */
         }

@@ -78,7 +78,7 @@ void shard_clocks_apply(const struct carrying *carrying, struct scratch *scratch
                         uint32_t command) {
     const struct mentions *mentions = &carrying->mentions;
     const struct plan_command *planned = &carrying->plan->commands[command];
-    const bool sets_ttls = is_named(planned, "msetex");
+    const bool sets_ttls = has_strategy(planned, CROSS_SHARD_SETS_TTLS);
     int64_t slowest_ms = INT64_MAX;
     int64_t fastest_ms = 0;
     if (mentions->first[command] == mentions->first[command + 1]) {

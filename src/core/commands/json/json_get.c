@@ -289,6 +289,7 @@ const struct command json_get_commands[] = {
         .arity = -3,
         .flags = COMMAND_READONLY,
         .keys = {{.flags = KEY_RO | KEY_ACCESS, .begin = 1, .last = -2, .step = 1}},
+        .cross_shard = CROSS_SHARD_SPLIT_DOCUMENTS,
         .group = "json",
         .run = mget,
         .since = "8.0.0",

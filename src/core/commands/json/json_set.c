@@ -390,6 +390,7 @@ const struct command json_set_commands[] = {
         .features = FEATURES_DOCUMENTS,
         .keys =
             {{.flags = KEY_RW | KEY_ACCESS | KEY_UPDATE, .begin = 1, .last = -1, .step = TRIPLE}},
+        .cross_shard = CROSS_SHARD_EACH_KEY,
         .group = "json",
         .run = mset,
         .since = "8.0.0",

@@ -338,6 +338,7 @@ const struct command set_commands[] = {
         .keys = {{.flags = KEY_RW | KEY_ACCESS | KEY_DELETE, .begin = 1, .step = 1},
                  {.flags = KEY_RW | KEY_INSERT, .begin = 2, .step = 1}},
         .run = smove,
+        .cross_shard = CROSS_SHARD_MOVE_MEMBER,
         .group = "set",
         .since = "1.0.0",
         .complexity = "O(1)",

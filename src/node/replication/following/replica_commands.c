@@ -184,6 +184,8 @@ const struct command replica_commands[] = {
                  COMMAND_ALL_WORKERS,
         .categories = CATEGORY_ADMIN | CATEGORY_DANGEROUS,
         .session = role_command,
+        .is_at_sentinel = true,
+        .is_for_inspection = true,
         .group = "server",
         .since = "2.8.12",
         .complexity = "O(1)",

@@ -219,6 +219,7 @@ const struct command admin_commands[] = {
         .arity = 1,
         .flags = COMMAND_LOADING | COMMAND_STALE | COMMAND_FAST,
         .session = time_command,
+        .is_for_inspection = true,
         .group = "server",
         .since = "2.6.0",
         .complexity = "O(1)",

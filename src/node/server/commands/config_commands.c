@@ -273,6 +273,7 @@ static const struct command config_subcommands[] = {
         .arity = -3,
         .flags = CONFIG_FLAGS & ~COMMAND_ALL_WORKERS,
         .session = get_command,
+        .is_for_inspection = true,
         .group = "server",
         .since = "2.0.0",
         .complexity = "O(N) where N is the number of options and patterns",

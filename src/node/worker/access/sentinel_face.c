@@ -7,27 +7,9 @@
 
 #include <openssl/crypto.h>
 
-/* The commands that the port shares with the other ports. A Sentinel also has ACL, SHUTDOWN and all
- * of CLIENT. These are left out, because here they would act on the node that has the data. */
-static const char *const shared_commands[] = {
-    "auth",          "client",         "client|getname", "client|id",       "client|info",
-    "client|reply",  "client|setinfo", "client|setname", "client|tracking", "command",
-    "command|count", "command|docs",   "command|info",   "command|list",    "hello",
-    "info",          "ping",           "psubscribe",     "punsubscribe",    "quit",
-    "reset",         "role",           "subscribe",      "unsubscribe",
-};
-
 bool sentinel_face_has(const struct command_entry *entry) {
     const struct command_entry *top = entry->parent != NULL ? entry->parent : entry;
-    if ((top->command->rules & RULE_SENTINEL_ONLY) != 0) {
-        return true;
-    }
-    for (size_t i = 0; i < sizeof(shared_commands) / sizeof(shared_commands[0]); i++) {
-        if (strcmp(shared_commands[i], entry->full_name) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return (top->command->rules & RULE_SENTINEL_ONLY) != 0 || entry->command->is_at_sentinel;
 }
 
 const struct command_entry *sentinel_face_resolve(const struct command_table *table,

@@ -5,47 +5,6 @@
 #include "node/worker/access/login.h"
 #include "node/worker/cluster.h"
 
-/* These commands show no data or secret. Only MEET changes anything: tarn-cluster add needs it, and
- * the other node must pass the bus's authentication. A waiting node rejects ADDSLOTS itself. */
-static const char *const inspection_commands[] = {
-    "client|id",
-    "client|setinfo",
-    "client|setname",
-    "cluster|addslots",
-    "cluster|addslotsrange",
-    "cluster|getslotmigrations",
-    "cluster|info",
-    "cluster|links",
-    "cluster|meet",
-    "cluster|myid",
-    "cluster|myshardid",
-    "cluster|nodes",
-    "cluster|rebalance",
-    "cluster|sites",
-    "cluster|shards",
-    "cluster|slot-stats",
-    "cluster|slots",
-    "cluster|transactions",
-    "command",
-    "command|docs",
-    "config|get",
-    "dbsize",
-    "info",
-    "ping",
-    "role",
-    "time",
-};
-
-/* Whether an operator needs the command to inspect a waiting node. */
-static bool is_for_inspection(const struct command_entry *entry) {
-    for (size_t i = 0; i < sizeof(inspection_commands) / sizeof(inspection_commands[0]); i++) {
-        if (strcmp(entry->full_name, inspection_commands[i]) == 0) {
-            return true;
-        }
-    }
-    return (entry->command->flags & COMMAND_NO_AUTH) != 0;
-}
-
 /* Whether a member answers the command without waiting for the leader. Such a reply does not depend
  * on overrides, or on forwarding. */
 static bool is_status_query(const struct connection *connection,
@@ -70,8 +29,9 @@ bool startup_logins_allow(const struct connection *connection, const struct comm
     if (node_has_flag(node, NODE_AWAITS_USERS)) {
         return is_status_query(connection, entry);
     }
-    return connection->face == FACE_SENTINEL ? (row->flags & COMMAND_WAITS) == 0
-                                             : is_for_inspection(entry);
+    return connection->face == FACE_SENTINEL
+               ? (row->flags & COMMAND_WAITS) == 0
+               : row->is_for_inspection || (row->flags & COMMAND_NO_AUTH) != 0;
 }
 
 /* Calls VISIT for each client of USER. A tunnel's client has logged in at its entry node. */

@@ -401,6 +401,7 @@ const struct command transaction_commands[] = {
         .categories = CATEGORY_TRANSACTION,
         .keys = {{.flags = KEY_RO, .begin = 1, .last = -1, .step = 1}},
         .session = watch_command,
+        .cross_shard = CROSS_SHARD_SPLIT_WATCH,
         .group = "transactions",
         .since = "2.2.0",
         .complexity = "O(1) for every key.",
