@@ -61,7 +61,17 @@ enum option_flag {
     OPTION_NAMES_FILE = 1 << 11,    /* CONFIG SET to the same value reads the file again */
     OPTION_SIZE_IN_REDIS = 1 << 12, /* Redis takes no percentage here, so its error names none */
     OPTION_NOT_REPEATED = 1 << 13,  /* a list that users mistake for an additive one */
+    /* CONFIG SET at a standalone port sets it on all nodes, and the cluster can store it as an
+     * override. Ports, addresses, files, logging and a node's role are each node's own. */
+    OPTION_SHARED = 1 << 14,
+    OPTION_CREDENTIAL = 1 << 15, /* is set on all nodes, too, but never enters the Raft log */
 };
+
+/* A flag of the options in which nodes must not differ. They exchange digests of these options in
+ * the order of their numbers, which count from 1 and never change. utils/tarn_cluster/settings.py
+ * lists the same options, because it also compares nodes of other versions. */
+#define OPTION_CRITICAL(number) ((unsigned)(number) << OPTION_CRITICAL_SHIFT)
+#define OPTION_CRITICAL_SHIFT 24
 
 /* The offset of a row whose value nobody reads: server/config keeps it beside the structs. */
 #define OPTION_NO_FIELD SIZE_MAX

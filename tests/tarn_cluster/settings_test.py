@@ -78,9 +78,11 @@ class Settings(undo_test.Tools):
             == [str(other) for other in nodes] for node in self.nodes))
 
     def test_the_tool_and_the_nodes_compare_the_same_options(self) -> None:
-        source = Path(undo_test.TOP, "src/node/cluster/cluster_profile.c").read_text(encoding="utf-8")
-        listed = re.findall(r'"(.*?)"', source.partition("vital_options[] = {")[2].partition("}")[0])
-        self.assertEqual((*listed, "cluster-secret"), VITAL_OPTIONS)
+        source = "".join(path.read_text(encoding="utf-8") for path in Path(undo_test.TOP, "src").rglob("*options.c"))
+        rows = re.findall(r'(?:\.name = |[A-Z]\(\s*)"([\w-]+)",(?:\s*\.alias = "[^"]*")?[^"]*?OPTION_CRITICAL\((\d+)\)', source)
+        # Released nodes rely on the numbers.
+        self.assertEqual(sorted((int(number), name) for name, number in rows), list(enumerate(VITAL_OPTIONS[:-1], 1)))
+        self.assertEqual(VITAL_OPTIONS[-1], "cluster-secret")
         manual = Path(undo_test.TOP, "docs/cluster.md").read_text(encoding="utf-8")
         manual = manual.partition("### Critical options")[2]
         self.assertEqual([name for name in VITAL_OPTIONS if f"`{name}`" not in manual.partition("\n#")[0]], [])

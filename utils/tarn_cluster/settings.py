@@ -14,7 +14,7 @@ from .link import Link, NodeError
 from .node import Node, PendingEdit, UserOverride, count_text, parse_info, printable
 
 USER, OPTION = "user", "option"
-# `check` reports these options. The nodes compare the same ones: src/node/cluster/cluster_profile.c.
+# `check` reports these options. The nodes compare the same ones, in this order: OPTION_CRITICAL in src/base/option.h.
 VITAL_OPTIONS = ("appendonly", "appendfsync", "write-quorum", "min-replicas-to-write", "undo-window",
                  "maxmemory-policy", "databases", "notify-keyspace-events", "proto-max-bulk-len", "sentinel-name",
                  "cluster-node-timeout", "cluster-require-full-coverage", "cluster-allow-cross-slot",

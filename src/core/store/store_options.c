@@ -46,7 +46,7 @@ static const struct option rows[] = {
     {
         .name = "maxmemory",
         .type = OPTION_MEMORY_OR_PERCENT,
-        .flags = OPTION_SIZE_IN_REDIS,
+        .flags = OPTION_SIZE_IN_REDIS | OPTION_SHARED,
         .offset = offsetof(struct store_options, maxmemory_setting),
         .min = 0,
         .max = INT64_MAX,
@@ -59,6 +59,7 @@ static const struct option rows[] = {
     {
         .name = "maxmemory-policy",
         .type = OPTION_ENUM,
+        .flags = OPTION_SHARED | OPTION_CRITICAL(6),
         .offset = offsetof(struct store_options, maxmemory_policy),
         .words = policies,
         .default_text = "noeviction",
@@ -71,6 +72,7 @@ static const struct option rows[] = {
     {
         .name = "maxmemory-samples",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, maxmemory_samples),
         .min = 1,
         .max = MAXMEMORY_SAMPLES_MAX,
@@ -82,6 +84,7 @@ static const struct option rows[] = {
     {
         .name = "maxmemory-eviction-tenacity",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, maxmemory_eviction_tenacity),
         .min = 0,
         .max = 100,
@@ -93,6 +96,7 @@ static const struct option rows[] = {
     {
         .name = "value-compression",
         .type = OPTION_BOOL,
+        .flags = OPTION_SHARED | OPTION_CRITICAL(17),
         .offset = offsetof(struct store_options, value_compression),
         .default_text = "no",
         .help = "Compresses idle values in memory when memory use is near maxmemory, before any "
@@ -103,6 +107,7 @@ static const struct option rows[] = {
     {
         .name = "cold-size-max",
         .type = OPTION_MEMORY,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, cold_size_max),
         .min = 0,
         .max = INT64_MAX,
@@ -134,6 +139,7 @@ static const struct option rows[] = {
     {
         .name = "lfu-log-factor",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, lfu_log_factor),
         .min = 0,
         .max = INT32_MAX,
@@ -144,6 +150,7 @@ static const struct option rows[] = {
     {
         .name = "lfu-decay-time",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, lfu_decay_time),
         .min = 0,
         .max = INT32_MAX,
@@ -155,6 +162,7 @@ static const struct option rows[] = {
     {
         .name = "active-expire-effort",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, active_expire_effort),
         .min = 1,
         .max = 10,
@@ -166,6 +174,7 @@ static const struct option rows[] = {
     {
         .name = "proto-max-bulk-len",
         .type = OPTION_MEMORY,
+        .flags = OPTION_SHARED | OPTION_CRITICAL(9),
         .offset = offsetof(struct store_options, proto_max_bulk_len),
         .min = 1024 * 1024,
         .max = INT64_MAX,
@@ -176,6 +185,7 @@ static const struct option rows[] = {
         .name = "hash-max-listpack-entries",
         .alias = "hash-max-ziplist-entries",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, hash_max_listpack_entries),
         .min = 0,
         .max = INT64_MAX,
@@ -186,6 +196,7 @@ static const struct option rows[] = {
         .name = "hash-max-listpack-value",
         .alias = "hash-max-ziplist-value",
         .type = OPTION_MEMORY,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, hash_max_listpack_value),
         .min = 0,
         .max = INT64_MAX,
@@ -197,6 +208,7 @@ static const struct option rows[] = {
         .name = "list-max-listpack-size",
         .alias = "list-max-ziplist-size",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, list_max_listpack_size),
         .min = INT32_MIN,
         .max = INT32_MAX,
@@ -207,7 +219,7 @@ static const struct option rows[] = {
     {
         .name = "list-compress-depth",
         .type = OPTION_INTEGER,
-        .flags = OPTION_NO_MEANING,
+        .flags = OPTION_NO_MEANING | OPTION_SHARED,
         .offset = offsetof(struct store_options, list_compress_depth),
         .min = 0,
         .max = INT32_MAX,
@@ -217,6 +229,7 @@ static const struct option rows[] = {
     {
         .name = "set-max-intset-entries",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, set_max_intset_entries),
         .min = 0,
         .max = INT64_MAX,
@@ -227,6 +240,7 @@ static const struct option rows[] = {
     {
         .name = "set-max-listpack-entries",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, set_max_listpack_entries),
         .min = 0,
         .max = INT64_MAX,
@@ -236,6 +250,7 @@ static const struct option rows[] = {
     {
         .name = "set-max-listpack-value",
         .type = OPTION_MEMORY,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, set_max_listpack_value),
         .min = 0,
         .max = INT64_MAX,
@@ -247,6 +262,7 @@ static const struct option rows[] = {
         .name = "zset-max-listpack-entries",
         .alias = "zset-max-ziplist-entries",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, zset_max_listpack_entries),
         .min = 0,
         .max = INT64_MAX,
@@ -258,6 +274,7 @@ static const struct option rows[] = {
         .name = "zset-max-listpack-value",
         .alias = "zset-max-ziplist-value",
         .type = OPTION_MEMORY,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, zset_max_listpack_value),
         .min = 0,
         .max = INT64_MAX,
@@ -268,6 +285,7 @@ static const struct option rows[] = {
     {
         .name = "hll-sparse-max-bytes",
         .type = OPTION_MEMORY,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, hll_sparse_max_bytes),
         .min = 0,
         .max = INT64_MAX,
@@ -278,6 +296,7 @@ static const struct option rows[] = {
     {
         .name = "stream-idmp-duration",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, stream_idmp_duration),
         .min = 1,
         .max = PRODUCERS_DURATION_MAX_S,
@@ -290,6 +309,7 @@ static const struct option rows[] = {
     {
         .name = "stream-idmp-maxsize",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, stream_idmp_maxsize),
         .min = 1,
         .max = PRODUCERS_MESSAGES_MAX,
@@ -300,6 +320,7 @@ static const struct option rows[] = {
     {
         .name = "stream-node-max-bytes",
         .type = OPTION_MEMORY,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, stream_node_max_bytes),
         .min = 0,
         .max = INT64_MAX,
@@ -309,6 +330,7 @@ static const struct option rows[] = {
     {
         .name = "stream-node-max-entries",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct store_options, stream_node_max_entries),
         .min = 0,
         .max = INT64_MAX,
@@ -318,6 +340,7 @@ static const struct option rows[] = {
     {
         .name = "json-path-work-limit",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .min = 0,
         .max = INT64_C(1000000000000000),
         .offset = offsetof(struct store_options, json_path_work_limit),

@@ -2,32 +2,8 @@
 
 #include "node/cluster/cluster.h"
 #include "node/config/config.h"
+#include "node/config/config_overrides.h"
 #include "node/config/parts.h"
-
-/* Nodes that differ in one of these options answer clients differently, or keep data less safely.
- * The order is permanent. utils/tarn_cluster/settings.py has the same list. */
-static const char *const vital_options[] = {
-    "appendonly",
-    "appendfsync",
-    "write-quorum",
-    "min-replicas-to-write",
-    "undo-window",
-    "maxmemory-policy",
-    "databases",
-    "notify-keyspace-events",
-    "proto-max-bulk-len",
-    "sentinel-name",
-    "cluster-node-timeout",
-    "cluster-require-full-coverage",
-    "cluster-allow-cross-slot",
-    "cluster-relaxed",
-    "cluster-rebalance",
-    "cluster-unsafe-scripts-window",
-    "value-compression",
-};
-
-#define VITAL_OPTIONS (sizeof(vital_options) / sizeof(vital_options[0]))
-_Static_assert(PROFILE_OPTIONS + VITAL_OPTIONS <= PROFILE_DIGESTS, "each option has a digest");
 
 static void option_found(void *digest, struct span name, struct span value) {
     (void)name;
@@ -39,10 +15,15 @@ struct cluster_profile cluster_profile_read(const struct server *server) {
     struct span secret = span_of_string(server->options->cluster.secret);
     struct cluster_profile source = {.has_key = secret.length > 0};
     sha256_bytes(secret, source.key);
-    for (size_t i = 0; i < VITAL_OPTIONS; i++) {
-        struct span name = span_of_string(vital_options[i]);
-        config_get(server->config, &name, 1, option_found, &source.options[i]);
-        ASSERT(source.options[i] != 0);
+    const struct option *row = NULL;
+    for (size_t i = 0; (row = config_row_at(server->config, i)) != NULL; i++) {
+        const unsigned number = row->flags >> OPTION_CRITICAL_SHIFT;
+        if (number != 0) {
+            struct span name = span_of_string(row->name);
+            ASSERT(PROFILE_OPTIONS + number <= PROFILE_DIGESTS && source.options[number - 1] == 0);
+            config_get(server->config, &name, 1, option_found, &source.options[number - 1]);
+            ASSERT(source.options[number - 1] != 0);
+        }
     }
     return source;
 }

@@ -222,7 +222,7 @@ static const struct option rows[] = {
         "Creates a new cluster when all cluster-peers are empty. With no, an empty node only joins "
         "an existing cluster, so that the loss of all disks is not mistaken for a first start."),
     INTEGER(
-        "cluster-node-timeout", node_timeout_ms, 0, "1000", 0, INT64_MAX,
+        "cluster-node-timeout", node_timeout_ms, OPTION_CRITICAL(11), "1000", 0, INT64_MAX,
         "Time in milliseconds after which an unreachable node is marked as failed. Values are "
         "clamped to the range 200 to 60000. An unreachable primary is replaced after a quarter of "
         "this time. A primary that is busy with one command is replaced after the full time, but "
@@ -253,7 +253,7 @@ static const struct option rows[] = {
     PORT("sentinel-port", sentinel_port, OPTION_IMMUTABLE,
          "TCP port on which the node emulates Redis Sentinel. Clients are directed to the "
          "cluster-standalone-port of a primary. 0 disables the port."),
-    {ROW("sentinel-name", sentinel_name, 0, "mymaster",
+    {ROW("sentinel-name", sentinel_name, OPTION_CRITICAL(10), "mymaster",
          "Master name that Sentinel clients use to look up the primary. Set the same name on all "
          "nodes."),
      .type = OPTION_STRING, .settle = settle_sentinel_name},
@@ -341,7 +341,7 @@ static const struct option rows[] = {
          "cluster-peers, to separate copies that share a zone or host. Both the replica and its "
          "primary must allow it. Also makes a primary that loses its last slot a replica of the "
          "slot's new owner."),
-    {ROW("cluster-rebalance", rebalance, 0, "off",
+    {ROW("cluster-rebalance", rebalance, OPTION_CRITICAL(15), "off",
          "Controls automatic rebalancing. With auto, the cluster migrates slots to even out data "
          "and load across shards. With suggest, CLUSTER REBALANCE only shows the proposed "
          "migrations. The cluster leader's value applies, so set it on all nodes."),
@@ -367,12 +367,12 @@ static const struct option rows[] = {
         "cluster-rebalance-weight", rebalance_weight, 0, "100", 0, UINT16_MAX,
         "Relative weight of this node's shard for rebalancing. With 0, the balancer migrates all "
         "slots off the shard. The primary's value applies, so give its replicas the same value."),
-    INTEGER("cluster-unsafe-scripts-window", unsafe_scripts_window_seconds, 0, "1296000", 0,
-            INT32_MAX,
+    INTEGER("cluster-unsafe-scripts-window", unsafe_scripts_window_seconds, OPTION_CRITICAL(16),
+            "1296000", 0, INT32_MAX,
             "Number of seconds for which the node remembers a script that is unsafe to shard, with "
             "sample keys. With cluster-peers, such a script keeps the balancer from giving slots "
             "to a second shard. 0 disables recording. Set it on all nodes."),
-    BOOL("cluster-require-full-coverage", require_full_coverage, 0, "yes",
+    BOOL("cluster-require-full-coverage", require_full_coverage, OPTION_CRITICAL(12), "yes",
          "Stops serving all keys while any slot has no working primary."),
     {ROW("cluster-replica-no-failover", replica_no_failover, 0, "no",
          "Prevents automatic promotion of this replica. CLUSTER FAILOVER can still promote it, and "
@@ -399,7 +399,7 @@ static const struct option rows[] = {
          "Number of sharded databases, counted from database 0. With 0, no database is sharded. "
          "Ignored if cluster-sharded-databases is set. Values above 65536 are treated as 65536."),
      .type = OPTION_INTEGER, .min = 0, .max = INT32_MAX, .settle = settle_databases},
-    BOOL("cluster-allow-cross-slot", allow_cross_slot, 0, "no",
+    BOOL("cluster-allow-cross-slot", allow_cross_slot, OPTION_CRITICAL(13), "no",
          "Allows commands, transactions and scripts to use keys in different slots of the same "
          "shard. Such a request stops working if a slot migration puts its keys on different "
          "shards."),

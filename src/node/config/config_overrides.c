@@ -8,6 +8,18 @@ const struct option *config_row(const struct config *config, struct span name) {
     return entry == NULL ? NULL : entry->row;
 }
 
+unsigned config_option_flags(struct span name) {
+    for (size_t i = 0; i < CONFIG_TABLE_COUNT; i++) {
+        const struct option_table *table = config_tables[i];
+        for (const struct option *row = table->rows; row < table->rows + table->count; row++) {
+            if (!option_is_title(row) && option_is_named(row, name)) {
+                return row->flags;
+            }
+        }
+    }
+    return 0;
+}
+
 const struct option *config_row_at(const struct config *config, size_t index) {
     return index < config->count ? config->entries[index].row : NULL;
 }

@@ -10,6 +10,8 @@
 
 /* Returns the row of the option with this name or alias, or NULL. */
 const struct option *config_row(const struct config *config, struct span name);
+/* Returns the flags of the option with this name or alias, or 0. Any thread. */
+unsigned config_option_flags(struct span name);
 /* Returns the row at INDEX, or NULL after the last one. */
 const struct option *config_row_at(const struct config *config, size_t index);
 /* Returns the value that the file, the command line or the default gives the option. It is valid

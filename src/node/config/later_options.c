@@ -93,10 +93,10 @@ static const struct option rows[] = {
          "In Redis, uses a second connection for a full sync."),
     MEMORY("replica-full-sync-buffer-limit", NULL, PLAIN, "0", 0, INT64_MAX,
            "In Redis, limits the writes that a replica buffers during a full sync."),
-    INTEGER("slowlog-entry-max-argc", NULL, PLAIN, "32", 2, INT32_MAX,
+    INTEGER("slowlog-entry-max-argc", NULL, PLAIN | OPTION_SHARED, "32", 2, INT32_MAX,
             "In Redis, limits the number of arguments in a slow log entry. Tarn always uses 32."),
     INTEGER(
-        "slowlog-entry-max-string-len", NULL, PLAIN, "128", 1, INT64_MAX,
+        "slowlog-entry-max-string-len", NULL, PLAIN | OPTION_SHARED, "128", 1, INT64_MAX,
         "In Redis, limits the length of an argument in the slow log. Tarn always uses 128 bytes."),
     BOOL("vset-force-single-threaded-execution", NULL, PLAIN, "no",
          "In Redis, runs vector set commands on one thread. Tarn does not have vector sets."),

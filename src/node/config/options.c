@@ -471,7 +471,7 @@ static const struct option rows[] = {
     {
         .name = "requirepass",
         .type = OPTION_STRING,
-        .flags = OPTION_SENSITIVE,
+        .flags = OPTION_SENSITIVE | OPTION_CREDENTIAL,
         .offset = offsetof(struct server_options, requirepass),
         .default_text = "",
         .help = "Password of the default user, for AUTH or HELLO. If it is empty, no password is "
@@ -499,6 +499,7 @@ static const struct option rows[] = {
     {
         .name = "acl-pubsub-default",
         .type = OPTION_ENUM,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct server_options, acl_pubsub_default),
         .words = channels_words,
         .default_text = "resetchannels",
@@ -521,7 +522,7 @@ static const struct option rows[] = {
     {
         .name = "databases",
         .type = OPTION_INTEGER,
-        .flags = OPTION_IMMUTABLE,
+        .flags = OPTION_IMMUTABLE | OPTION_CRITICAL(7),
         .offset = offsetof(struct server_options, databases),
         .min = 1,
         .max = INT32_MAX,
@@ -764,6 +765,7 @@ static const struct option rows[] = {
     {
         .name = "appendonly",
         .type = OPTION_BOOL,
+        .flags = OPTION_SHARED | OPTION_CRITICAL(1),
         .offset = offsetof(struct server_options, appendonly),
         .default_text = "yes",
         .help = "Records every write in the append-only log (WAL). A change with CONFIG SET waits "
@@ -774,6 +776,7 @@ static const struct option rows[] = {
     {
         .name = "appendfsync",
         .type = OPTION_ENUM,
+        .flags = OPTION_SHARED | OPTION_CRITICAL(2),
         .offset = offsetof(struct server_options, appendfsync),
         .words = fsync_policies,
         .default_text = "everysec",
@@ -784,7 +787,7 @@ static const struct option rows[] = {
     {
         .name = "save",
         .type = OPTION_CUSTOM,
-        .flags = OPTION_MULTI | OPTION_ADDITIVE,
+        .flags = OPTION_MULTI | OPTION_ADDITIVE | OPTION_SHARED,
         .offset = offsetof(struct server_options, save),
         .custom = &save_points,
         .words_per_line = SAVE_WORDS,
@@ -829,6 +832,7 @@ static const struct option rows[] = {
     {
         .name = "stop-writes-on-bgsave-error",
         .type = OPTION_BOOL,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct server_options, stop_writes_on_bgsave_error),
         .default_text = "yes",
         .help = "Rejects writes after a snapshot has failed. A failure to write only the RDB file "
@@ -837,6 +841,7 @@ static const struct option rows[] = {
     {
         .name = "rdbcompression",
         .type = OPTION_BOOL,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct server_options, rdbcompression),
         .words = compression_words,
         .default_text = "yes",
@@ -872,6 +877,7 @@ static const struct option rows[] = {
     {
         .name = "auto-aof-rewrite-percentage",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct server_options, auto_aof_rewrite_percentage),
         .min = 0,
         .max = INT32_MAX,
@@ -885,6 +891,7 @@ static const struct option rows[] = {
     {
         .name = "auto-aof-rewrite-min-size",
         .type = OPTION_MEMORY,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct server_options, auto_aof_rewrite_min_size),
         .min = 0,
         .max = INT64_MAX,
@@ -934,6 +941,7 @@ static const struct option rows[] = {
     {
         .name = "undo-window",
         .type = OPTION_CUSTOM,
+        .flags = OPTION_SHARED | OPTION_CRITICAL(5),
         .custom = &duration,
         .offset = offsetof(struct server_options, undo_window_s),
         .max = INT32_MAX,
@@ -947,6 +955,7 @@ static const struct option rows[] = {
     {
         .name = "undo-window-size",
         .type = OPTION_MEMORY_OR_PERCENT,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct server_options, undo_window_size),
         .min = 0,
         .max = INT64_MAX,

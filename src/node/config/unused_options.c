@@ -70,19 +70,19 @@ static const struct option rows[] = {
          "In Redis, enables jemalloc's background thread for releasing memory."),
     BOOL("activerehashing", NULL, OPTION_NO_MEANING, "yes",
          "In Redis, rehashes tables in the background. Tarn always resizes tables incrementally."),
-    BOOL("lazyfree-lazy-eviction", NULL, OPTION_NO_MEANING, "no",
+    BOOL("lazyfree-lazy-eviction", NULL, OPTION_NO_MEANING | OPTION_SHARED, "no",
          "In Redis, frees deleted values in the background. Tarn always frees large values "
          "incrementally or in the background."),
-    BOOL("lazyfree-lazy-expire", NULL, OPTION_NO_MEANING, "no",
+    BOOL("lazyfree-lazy-expire", NULL, OPTION_NO_MEANING | OPTION_SHARED, "no",
          "In Redis, frees deleted values in the background. Tarn always frees large values "
          "incrementally or in the background."),
-    BOOL("lazyfree-lazy-server-del", NULL, OPTION_NO_MEANING, "no",
+    BOOL("lazyfree-lazy-server-del", NULL, OPTION_NO_MEANING | OPTION_SHARED, "no",
          "In Redis, frees deleted values in the background. Tarn always frees large values "
          "incrementally or in the background."),
-    BOOL("lazyfree-lazy-user-del", NULL, OPTION_NO_MEANING, "no",
+    BOOL("lazyfree-lazy-user-del", NULL, OPTION_NO_MEANING | OPTION_SHARED, "no",
          "In Redis, frees deleted values in the background. Tarn always frees large values "
          "incrementally or in the background."),
-    BOOL("lazyfree-lazy-user-flush", NULL, OPTION_NO_MEANING, "no",
+    BOOL("lazyfree-lazy-user-flush", NULL, OPTION_NO_MEANING | OPTION_SHARED, "no",
          "In Redis, frees deleted values in the background. Tarn always frees large values "
          "incrementally or in the background."),
     MEMORY("active-defrag-ignore-bytes", NULL, OPTION_NO_MEANING, "100mb", 1, INT64_MAX,

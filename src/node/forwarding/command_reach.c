@@ -1,101 +1,63 @@
 #include "node/forwarding/command_reach.h"
 
-#include "base/glob.h"
+#include "base/option.h"
 #include "core/forwarding/info_ledger.h"
 #include "node/forwarding/fanout_kinds.h"
+#include "node/worker/cluster.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
-
-/* Patterns for the options about data and clients, with their aliases. Ports, addresses, files,
- * logging and the node's part in its cluster are each node's own. */
-static const char *const shared_options[] = {
-    /* Memory, expiry and encodings. */
-    "maxmemory*", "lfu-*", "active-expire-effort", "*-max-listpack-*", "*-max-ziplist-*",
-    "set-max-intset-entries", "list-compress-depth", "hll-sparse-max-bytes", "stream-*",
-    "lazyfree-*", "cold-size-max", "value-compression",
-    /* Clients. */
-    "maxclients", "timeout", "tcp-keepalive", "proto-max-bulk-len", "client-*-buffer-limit",
-    "tracking-table-max-keys", "notify-keyspace-events", "busy-reply-threshold", "lua-time-limit",
-    "cluster-forward-timeout", "cluster-copy-limit", "cluster-relaxed", "json-path-work-limit",
-    /* Access control. */
-    "acl-pubsub-default", "acllog-max-len",
-    /* Durability. */
-    "appendonly", "appendfsync", "save", "stop-writes-on-bgsave-error", "auto-aof-rewrite-*",
-    "rdbcompression", "undo-window*", "write-quorum*", "min-replicas-*", "min-slaves-*",
-    /* Slow commands are noted where they run. */
-    "slowlog-*", "slow-wait-threshold", "commandlog-*", "latency-*", "cluster-standalone-scope"};
-
-bool command_reach_overrides_option(struct span name) {
-    for (size_t i = 0; i < COUNT_OF(shared_options); i++) {
-        if (glob_match_nocase(span_of_string(shared_options[i]), name)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Whether the option is a credential. These are sent to each node, and never enter the Raft log.
- * Without cluster-secret, the nodes need a new password for each other, too. */
-static bool is_credential(struct span name) {
-    return span_is(name, "requirepass") || span_is(name, "masterauth") ||
-           span_is(name, "masteruser") || span_is(name, "primaryauth") ||
-           span_is(name, "primaryuser");
-}
-
-bool command_reach_shares_option(struct span name) {
-    return is_credential(name) || command_reach_overrides_option(name);
-}
-
-/* Whether CONFIG SET names an option that passes the test. */
-static bool sets_option(const struct queued_command *command, bool (*test)(struct span name)) {
-    for (uint32_t i = 2; i + 1 < command->args_count; i += 2) {
-        if (test(command->args[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Whether CONFIG SET names an option that all nodes share. */
-static bool sets_shared_option(const struct queued_command *command) {
-    return sets_option(command, command_reach_shares_option);
-}
-
-/* Whether the option is one that a standalone port refuses to change. */
-static bool is_port(struct span name) {
-    return span_is(name, "port") || span_is(name, "tls-port");
-}
-
-/* Whether setting the option can change an override. requirepass changes that of the default user,
- * if there is one. */
-static bool affects_overrides(struct span name) {
-    return span_is(name, "requirepass") || command_reach_overrides_option(name);
-}
 
 /* Whether the command is CONFIG SET. */
 static bool is_config_set(const struct queued_command *command) {
     return strcmp(command->command->full_name, "config|set") == 0;
 }
 
-bool command_reach_commits(const struct queued_command *command) {
+/* Whether CONFIG SET names an option with one of these flags. */
+static bool sets_option_with(const struct cluster *cluster, const struct queued_command *command,
+                             unsigned flags) {
+    for (uint32_t i = 2; i + 1 < command->args_count; i += 2) {
+        if ((cluster->option_flags(command->args[i]) & flags) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether CONFIG SET names this option. */
+static bool sets_option(const struct queued_command *command, const char *name) {
+    for (uint32_t i = 2; i + 1 < command->args_count; i += 2) {
+        if (span_is(command->args[i], name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool command_reach_commits(const struct cluster *cluster, const struct queued_command *command) {
     if ((command->command->command->rules & RULE_CHANGES_CONFIG) == 0) {
         return false;
     }
+    /* A standalone port refuses to change a port. requirepass changes the override of the default
+     * user, if there is one. */
     return !is_config_set(command) ||
-           (command->args_count % 2 == 0 && !sets_option(command, is_port) &&
-            sets_option(command, affects_overrides));
+           (command->args_count % 2 == 0 && !sets_option(command, "port") &&
+            !sets_option(command, "tls-port") &&
+            (sets_option(command, "requirepass") ||
+             sets_option_with(cluster, command, OPTION_SHARED)));
 }
 
-bool command_reach_only_commits(const struct queued_command *command) {
-    return command_reach_commits(command) &&
-           !(is_config_set(command) && sets_option(command, is_credential));
+bool command_reach_only_commits(const struct cluster *cluster,
+                                const struct queued_command *command) {
+    return command_reach_commits(cluster, command) &&
+           !(is_config_set(command) && sets_option_with(cluster, command, OPTION_CREDENTIAL));
 }
 
-bool command_reach_concerns_access(const struct queued_command *command) {
+bool command_reach_concerns_access(const struct cluster *cluster,
+                                   const struct queued_command *command) {
     const char *name = command->command->full_name;
     return strncmp(name, "acl|", strlen("acl|")) == 0 || strcmp(name, "client|kill") == 0 ||
            strcmp(name, "client|list") == 0 || strcmp(name, "client|unblock") == 0 ||
-           (is_config_set(command) && sets_option(command, is_credential));
+           (is_config_set(command) && sets_option_with(cluster, command, OPTION_CREDENTIAL));
 }
 
 bool command_reach_shows_section(const struct queued_command *command, const char *section,
@@ -141,7 +103,7 @@ static const struct command_reach rows[] = {
     {.name = "bgrewriteaof", TO_PRIMARIES(fanout_to_primaries)},
     {.name = "bgsave", TO_PRIMARIES(fanout_to_primaries)},
     {.name = "config|rewrite", TO_NODES(fanout_to_nodes)},
-    {.name = "config|set", .applies = sets_shared_option, TO_NODES(fanout_config_set)},
+    {.name = "config|set", TO_NODES(fanout_config_set)},
     {.name = "dbsize", .reach = REACH_DATABASE, .fanout = &fanout_dbsize},
     {.name = "debug", .subcommand = "digest", .reach = REACH_ALL_DATA},
     {.name = "debug", .subcommand = "digest-value", .reach = REACH_KEYS},
@@ -262,10 +224,15 @@ const struct fanout_kind *command_reach_extension(const struct queued_command *c
     return found == NULL ? NULL : found->fanout;
 }
 
-const struct command_reach *command_reach_of(const struct queued_command *command) {
+const struct command_reach *command_reach_of(const struct cluster *cluster,
+                                             const struct queued_command *command) {
     static const struct command_reach own = {.reach = REACH_OWN};
     const struct command *row = command->command->command;
     if (row->keys[0].flags != 0 && (row->keys[0].flags & KEY_NOT_KEY) == 0) {
+        return &own;
+    }
+    if (is_config_set(command) &&
+        !sets_option_with(cluster, command, OPTION_SHARED | OPTION_CREDENTIAL)) {
         return &own;
     }
     const struct command_reach *found = find_row(rows, COUNT_OF(rows), command);

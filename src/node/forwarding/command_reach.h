@@ -8,6 +8,7 @@
 
 #include "core/execute/queued_command.h"
 
+struct cluster;
 struct fanout_kind;
 
 enum reach {
@@ -35,7 +36,8 @@ struct command_reach {
 };
 
 /* The command's row of the table. A command without one gets a row with REACH_OWN. */
-const struct command_reach *command_reach_of(const struct queued_command *command);
+const struct command_reach *command_reach_of(const struct cluster *cluster,
+                                             const struct queued_command *command);
 /* The fanout that runs the command outside MULTI in place of its row, or NULL. Some apply only with
  * cluster-standalone-scope cluster. Only the entry node may use the result. */
 const struct fanout_kind *command_reach_extension(const struct queued_command *command,
@@ -44,16 +46,14 @@ const struct fanout_kind *command_reach_extension(const struct queued_command *c
 bool command_reach_shows_section(const struct queued_command *command, const char *section,
                                  bool is_default);
 
-/* Whether CONFIG SET sets the option with this name on all nodes. */
-bool command_reach_shares_option(struct span name);
-/* Whether the cluster can store this option as an override. That excludes credentials. */
-bool command_reach_overrides_option(struct span name);
 /* Whether the command commits overrides at the standalone port, given cluster-shared-config. */
-bool command_reach_commits(const struct queued_command *command);
+bool command_reach_commits(const struct cluster *cluster, const struct queued_command *command);
 /* Whether such a command needs only the entry node, because it sets no credentials as well. */
-bool command_reach_only_commits(const struct queued_command *command);
+bool command_reach_only_commits(const struct cluster *cluster,
+                                const struct queued_command *command);
 /* Whether the command manages users, passwords or clients. Even a home client then waits for the
  * standby nodes. */
-bool command_reach_concerns_access(const struct queued_command *command);
+bool command_reach_concerns_access(const struct cluster *cluster,
+                                   const struct queued_command *command);
 
 #endif

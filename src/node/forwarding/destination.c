@@ -153,10 +153,10 @@ static const char *error_of_reach(enum reach reach) {
  * run on a primary, also if it has named no slot. */
 static bool add_any(struct search *search, uint32_t database, const struct queued_command *command,
                     bool is_queued) {
-    if (search->cluster->shares_config && command_reach_only_commits(command)) {
+    if (search->cluster->shares_config && command_reach_only_commits(search->cluster, command)) {
         return false;
     }
-    const struct command_reach *row = command_reach_of(command);
+    const struct command_reach *row = command_reach_of(search->cluster, command);
     if (row->reach == REACH_OWN) {
         const bool needs_shard = route_is_about_data(command->command->command);
         if (needs_shard) {
@@ -210,7 +210,8 @@ static bool add_transaction(struct search *search) {
     bool commits = false;
     for (struct request_walk walk = databases_walk_queue(connection); request_walk_next(&walk);) {
         needs_shard |= add_any(search, walk.database, walk.command, true);
-        commits |= search->cluster->shares_config && command_reach_commits(walk.command);
+        commits |=
+            search->cluster->shares_config && command_reach_commits(search->cluster, walk.command);
     }
     add_watched(search);
     /* Overrides are committed before EXEC runs, and could not be undone if it then failed. */

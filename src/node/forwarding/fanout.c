@@ -69,7 +69,7 @@ bool fanout_may_await(const struct fanout *fanout, uint16_t node) {
         return true;
     }
     const struct queued_command command = fanout_command(fanout);
-    return command_reach_concerns_access(&command);
+    return command_reach_concerns_access(fanout->connection->home->node->cluster, &command);
 }
 
 void fanout_add_other_nodes(struct fanout *fanout) {

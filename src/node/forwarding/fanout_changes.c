@@ -140,7 +140,7 @@ static bool run_on_nodes(struct fanout *fanout, const struct queued_command *com
     }
     if (begin_second_round(fanout)) {
         fanout_add_other_nodes(fanout);
-        if (!command_reach_concerns_access(command)) {
+        if (!command_reach_concerns_access(fanout->connection->home->node->cluster, command)) {
             standby_changes_send(fanout->connection->home->forwarding, command);
         }
     }
@@ -157,7 +157,8 @@ static void nodes_step(struct fanout *fanout) {
 /* The other nodes get only the options that all nodes share, and that the entry node has not
  * committed as overrides. */
 static void config_set_step(struct fanout *fanout) {
-    const bool commits = fanout->connection->home->node->cluster->shares_config;
+    const struct cluster *cluster = fanout->connection->home->node->cluster;
+    const unsigned sent = OPTION_CREDENTIAL | (cluster->shares_config ? 0 : OPTION_SHARED);
     const struct queued_command all = fanout_command(fanout);
     struct queued_command shared = {
         .command = all.command,
@@ -165,8 +166,7 @@ static void config_set_step(struct fanout *fanout) {
         .args_count = 2,
     };
     for (uint32_t i = 2; i + 1 < all.args_count; i += 2) {
-        if (command_reach_shares_option(all.args[i]) &&
-            !(commits && command_reach_overrides_option(all.args[i]))) {
+        if ((cluster->option_flags(all.args[i]) & sent) != 0) {
             shared.args[shared.args_count++] = all.args[i];
             shared.args[shared.args_count++] = all.args[i + 1];
         }

@@ -30,6 +30,8 @@ struct cluster {
     bool is_released;   /* a former stand-in: the deletion of its copy can get no quorum */
     bool serves_whole;  /* whole databases are served like plain slots */
     bool shares_config; /* cluster-shared-config */
+    /* Returns the flags of the option with this name or alias, or 0. Any thread. */
+    unsigned (*option_flags)(struct span name);
     struct database_set sharded; /* a copy of map->sharded, which saves requests an indirection */
     struct anchor anchor;
     struct slot_set plain;  /* slots that it serves to anybody while state.is_ok: see

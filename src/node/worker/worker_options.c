@@ -219,6 +219,7 @@ static const struct option rows[] = {
     {
         .name = "maxclients",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, maxclients),
         .min = 1,
         .max = UINT32_MAX,
@@ -239,6 +240,7 @@ static const struct option rows[] = {
     {
         .name = "timeout",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, timeout),
         .min = 0,
         .max = INT32_MAX,
@@ -249,6 +251,7 @@ static const struct option rows[] = {
     {
         .name = "tcp-keepalive",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, tcp_keepalive),
         .min = 0,
         .max = INT32_MAX,
@@ -259,6 +262,7 @@ static const struct option rows[] = {
     {
         .name = "client-query-buffer-limit",
         .type = OPTION_MEMORY,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, client_query_buffer_limit),
         .min = 1024 * 1024,
         .max = INT64_MAX,
@@ -270,7 +274,7 @@ static const struct option rows[] = {
     {
         .name = "client-output-buffer-limit",
         .type = OPTION_CUSTOM,
-        .flags = OPTION_MULTI,
+        .flags = OPTION_MULTI | OPTION_SHARED,
         .offset = offsetof(struct worker_options, client_output_buffer_limit),
         .custom = &output_limits,
         .words_per_line = OUTPUT_LIMIT_WORDS,
@@ -282,6 +286,7 @@ static const struct option rows[] = {
     {
         .name = "maxmemory-clients",
         .type = OPTION_MEMORY_OR_PERCENT,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, maxmemory_clients),
         .min = 0,
         .max = INT64_MAX,
@@ -306,6 +311,7 @@ static const struct option rows[] = {
     {
         .name = "tracking-table-max-keys",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, tracking_table_max_keys),
         .min = 0,
         .max = INT64_MAX,
@@ -318,6 +324,7 @@ static const struct option rows[] = {
     {
         .name = "cluster-forward-timeout",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, cluster_forward_timeout),
         .min = 100,
         .max = INT32_MAX,
@@ -329,6 +336,7 @@ static const struct option rows[] = {
     {
         .name = "cluster-standalone-scope",
         .type = OPTION_ENUM,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, cluster_standalone_scope),
         .words = scope_words,
         .default_text = "node",
@@ -340,6 +348,7 @@ static const struct option rows[] = {
     {
         .name = "cluster-copy-limit",
         .type = OPTION_MEMORY,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, cluster_copy_limit),
         .min = 0,
         .max = INT32_MAX,
@@ -350,6 +359,7 @@ static const struct option rows[] = {
     {
         .name = "cluster-relaxed",
         .type = OPTION_BOOL,
+        .flags = OPTION_SHARED | OPTION_CRITICAL(14),
         .offset = offsetof(struct worker_options, cluster_relaxed),
         .default_text = "no",
         .help = "Sends pipelines, MGET, MSET and DEL on cluster-standalone-port to their shards in "
@@ -369,6 +379,7 @@ static const struct option rows[] = {
     {
         .name = "write-quorum",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED | OPTION_CRITICAL(3),
         .offset = offsetof(struct worker_options, write_quorum),
         .min = 1,
         .max = QUORUM_MEMBERS_MAX + 1,
@@ -381,6 +392,7 @@ static const struct option rows[] = {
     {
         .name = "write-quorum-intended",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = OPTION_NO_FIELD,
         .min = 0,
         .max = QUORUM_MEMBERS_MAX + 1,
@@ -392,6 +404,7 @@ static const struct option rows[] = {
     {
         .name = "write-quorum-timeout",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, write_quorum_timeout),
         .min = 0,
         .max = INT32_MAX,
@@ -403,6 +416,7 @@ static const struct option rows[] = {
         .name = "min-replicas-to-write",
         .alias = "min-slaves-to-write",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED | OPTION_CRITICAL(4),
         .offset = offsetof(struct worker_options, min_replicas_to_write),
         .min = 0,
         .max = INT32_MAX,
@@ -414,6 +428,7 @@ static const struct option rows[] = {
         .name = "min-replicas-max-lag",
         .alias = "min-slaves-max-lag",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, min_replicas_max_lag),
         .min = 0,
         .max = INT32_MAX,
@@ -425,6 +440,7 @@ static const struct option rows[] = {
     {
         .name = "notify-keyspace-events",
         .type = OPTION_CUSTOM,
+        .flags = OPTION_SHARED | OPTION_CRITICAL(8),
         .offset = offsetof(struct worker_options, notify_keyspace_events),
         .custom = &notify_classes,
         .default_text = "",
@@ -438,6 +454,7 @@ static const struct option rows[] = {
         .name = "slowlog-log-slower-than",
         .alias = "commandlog-execution-slower-than",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, slowlog_log_slower_than),
         .min = -1,
         .max = INT64_MAX,
@@ -448,6 +465,7 @@ static const struct option rows[] = {
     {
         .name = "slow-wait-threshold",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, slow_wait_threshold),
         .min = -1,
         .max = INT64_MAX,
@@ -460,6 +478,7 @@ static const struct option rows[] = {
         .name = "slowlog-max-len",
         .alias = "commandlog-slow-execution-max-len",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, slowlog_max_len),
         .min = 0,
         .max = INT64_MAX,
@@ -469,6 +488,7 @@ static const struct option rows[] = {
     {
         .name = "commandlog-request-larger-than",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, commandlog_request_larger_than),
         .min = -1,
         .max = INT64_MAX,
@@ -479,6 +499,7 @@ static const struct option rows[] = {
     {
         .name = "commandlog-large-request-max-len",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, commandlog_large_request_max_len),
         .min = 0,
         .max = INT64_MAX,
@@ -489,6 +510,7 @@ static const struct option rows[] = {
     {
         .name = "commandlog-reply-larger-than",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, commandlog_reply_larger_than),
         .min = -1,
         .max = INT64_MAX,
@@ -499,6 +521,7 @@ static const struct option rows[] = {
     {
         .name = "commandlog-large-reply-max-len",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, commandlog_large_reply_max_len),
         .min = 0,
         .max = INT64_MAX,
@@ -509,6 +532,7 @@ static const struct option rows[] = {
     {
         .name = "latency-monitor-threshold",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, latency_monitor_threshold),
         .min = 0,
         .max = INT64_MAX,
@@ -520,6 +544,7 @@ static const struct option rows[] = {
     {
         .name = "latency-tracking",
         .type = OPTION_BOOL,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, latency_tracking),
         .default_text = "yes",
         .help = "Keeps a latency histogram for each command.",
@@ -527,7 +552,7 @@ static const struct option rows[] = {
     {
         .name = "latency-tracking-info-percentiles",
         .type = OPTION_CUSTOM,
-        .flags = OPTION_MULTI,
+        .flags = OPTION_MULTI | OPTION_SHARED,
         .offset = offsetof(struct worker_options, latency_tracking_info_percentiles),
         .custom = &percentiles,
         .default_text = "50 99 99.9",
@@ -537,6 +562,7 @@ static const struct option rows[] = {
         .name = "busy-reply-threshold",
         .alias = "lua-time-limit",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, busy_reply_threshold),
         .min = 0,
         .max = INT64_MAX,
@@ -547,6 +573,7 @@ static const struct option rows[] = {
     {
         .name = "acllog-max-len",
         .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, acllog_max_len),
         .min = 0,
         .max = INT64_MAX,

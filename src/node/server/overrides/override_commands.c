@@ -32,7 +32,8 @@ static cluster_planner planner_of(const struct connection *connection,
     if (row->session == override_command) {
         return is_acl ? plan_acl_override : plan_config_override;
     }
-    if (!shares_changes(connection) || !command_reach_commits(command)) {
+    if (!shares_changes(connection) ||
+        !command_reach_commits(connection->home->node->cluster, command)) {
         return NULL;
     }
     if (!is_acl) {

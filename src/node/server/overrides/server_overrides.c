@@ -4,7 +4,6 @@
 #include "base/memory.h"
 #include "node/cluster/cluster.h"
 #include "node/config/config_overrides.h"
-#include "node/forwarding/command_reach.h"
 #include "node/server/overrides/override_commands.h"
 #include "node/server/overrides/user_overrides.h"
 #include "node/worker/access/startup_logins.h"
@@ -25,9 +24,9 @@ const struct overrides *server_overrides_active(const struct server *server) {
 }
 
 const struct option *server_overrides_option(const struct server *server, struct span name) {
-    const struct option *row =
-        command_reach_overrides_option(name) ? config_row(server->config, name) : NULL;
-    return row != NULL && (row->flags & OPTION_IMMUTABLE) == 0 ? row : NULL;
+    const struct option *row = config_row(server->config, name);
+    return row != NULL && (row->flags & (OPTION_SHARED | OPTION_IMMUTABLE)) == OPTION_SHARED ? row
+                                                                                             : NULL;
 }
 
 /* ---- options ---- */
@@ -137,6 +136,7 @@ void server_overrides_start(struct server *server) {
     struct cluster_seat *seat = server->seat;
     seat->overrides.apply = apply;
     seat->face.shares_config = server->options->cluster.shared_config;
+    seat->face.option_flags = config_option_flags;
     server->node.plan_overrides = override_commands_plan;
     if (server->options->cluster.ignore_overrides) {
         log_warning("cluster-ignore-overrides is set: this node uses only its own users and "

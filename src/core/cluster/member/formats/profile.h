@@ -27,7 +27,7 @@ enum profile_digest {
     PROFILE_RULES, /* names and rules of all users */
     PROFILE_PASSWORDS,
     PROFILE_SECRET,
-    PROFILE_OPTIONS, /* the first of them; node/cluster/cluster_profile.c lists the options */
+    PROFILE_OPTIONS, /* the first of them; OPTION_CRITICAL numbers them */
     PROFILE_DIGESTS = 24,
 };
 
