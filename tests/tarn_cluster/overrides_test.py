@@ -141,6 +141,15 @@ class Overrides(undo_test.Tools):
         self.assertEqual(third.send("AUTH app sesame-app", "ACL DELUSER app"), [b"OK", 1])
         self.assertRaises(NodeError, third.send, "PING")
 
+    def test_activedefrag_and_the_bloom_options_are_shared(self) -> None:
+        values = {"activedefrag": "no", "bf-error-rate": "0.02", "bf.bloom-capacity": "200", "bf-expansion-factor": "3",
+                  "bf.bloom-tightening-ratio": "0.25", "bf.bloom-memory-usage-limit": "1000000"}
+        for mode in "yes", "no":
+            peers = self.peers(3, f"cluster-shared-config {mode}\ncluster-secret sesame-nodes\n")
+            for name, value in values.items():
+                self.assertEqual(peers[1].send(f"CONFIG SET {name} {value}"), [b"OK"])
+                self.assertEqual([peer.option(name) for peer in peers], [value] * 3, (mode, name))
+
     def test_a_deleted_user_cannot_log_in_at_a_node_that_was_down(self) -> None:
         third = self.peers(3, USERS)[2]
         self.assertIn("no node has the user typo", self.say("users", "delete", "typo", "--yes"))

@@ -18,6 +18,7 @@ from tarn_cluster.atomic_move import AtomicMover
 from tarn_cluster.link import Access, Address, Link
 from tarn_cluster.node import own_row
 from tarn_cluster.settings import VITAL_OPTIONS, read_node_settings
+from tarn_cluster.settings_overrides import NodeOverrides, Overrides
 
 IN_CLUSTER = "cluster-enabled yes\ncluster-node-timeout 3000\n"
 SECRET = "cluster-secret sesame-of-nodes\n"
@@ -44,6 +45,15 @@ class Reading(unittest.TestCase):
             link.ask_each.return_value = [None, [b"activedefrag", b"no"], b"", b"tarn_version:%b\r\n" % version]
             read_node_settings(node, link)
             self.assertEqual(node.options, options)
+
+    def test_an_option_that_an_earlier_version_does_not_share_is_also_set_on_each_node(self) -> None:
+        overrides = Overrides(mock.Mock(nodes={}))
+        overrides._reports = [  # pylint: disable=protected-access
+            NodeOverrides(mock.Mock(), {"cluster_shared_config": "yes"}, {}, frozenset(names))
+            for names in (["timeout", "activedefrag"], ["timeout"])]
+        self.assertEqual(overrides.split([("CONFIG", "SET", "timeout", "1", "activedefrag", "no")]),
+                         ([("CONFIG", "OVERRIDE", "SET", "timeout", "1", "activedefrag", "no")],
+                          [("CONFIG", "SET", "activedefrag", "no")]))
 
 
 class Settings(undo_test.Tools):

@@ -123,7 +123,10 @@ class Overrides:
                 raise NodeError(f"{self.nodes[0].address} rejected CONFIG OVERRIDES: specify another user with --user")
             parts: Dict[bool, List[str]] = {True: [], False: []}
             for name, value in zip(words[::2], words[1::2]):
-                parts[name.lower() in self._reports[0].shared_options] += name, value
+                # A node of an earlier version ignores the override of an option that it does not share.
+                is_shared = [name.lower() in report.shared_options for report in self._reports if report.shared_options]
+                for part in {is_shared[0], all(is_shared)}:
+                    parts[part] += name, value
             if parts[True]:
                 shared.append(("CONFIG", "OVERRIDE", "SET", *parts[True]))
             if parts[False]:
