@@ -326,6 +326,8 @@ def busy(lab: Lab) -> None:
     runner.send(encode(["EVAL_RO", "#!lua flags=no-writes,allow-stale\nwhile true do end", "0"]), 1)
     lab.node.expect("TIME", "BUSY")
     lab.spared.add("script kill")
+    if lab.entry is not lab.node:
+        lab.spared.add("monitor")  # Its reply may wait until the owner has confirmed it.
     lab.is_busy = True
 
 
