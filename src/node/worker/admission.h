@@ -1,5 +1,5 @@
-/* Admission: may a request run at all, and now? Everything that is known without looking at data:
- * its command and arguments, who asks, and the state of worker and node.
+/* Admission: may a request run at all, and now? The answer comes from the ladder, the ordered table
+ * of checks at the end of admission.c. Each function here climbs the rows of one context.
  *
  * A state of the node refuses nothing in a transaction that it allows alone. So a command is queued
  * if it could run, and EXEC is judged by its queue, not by its own row.
@@ -12,14 +12,37 @@
 
 #include "node/worker/cluster.h"
 #include "node/worker/session/session.h"
-#include "node/worker/slots/removal.h"
 
 enum admission {
     ADMISSION_GRANTED,
     ADMISSION_REFUSED,   /* the reply says why */
     ADMISSION_SUSPENDED, /* CLIENT PAUSE holds it */
     ADMISSION_HELD,      /* it waits for worker.hold_cause */
+    ADMISSION_FETCHES,   /* its connection is parked until cold values are read */
+    ADMISSION_TRAVELS,   /* it must run on the worker that its route names */
+    ADMISSION_STOPS,     /* it must run while all other workers stand still */
+    ADMISSION_EXEMPT,    /* only of a row: it skips the further rows that lack BINDS */
 };
+
+/* A row of the ladder sees a request only while one of the row's activity bits is set. */
+enum activity {
+    ACTIVE_BACKLOG = 1 << 0,  /* keys are ready, or a buffer may be full: worker.may_hold */
+    ACTIVE_COMMAND = 1 << 1,  /* the command is unknown or not plain, or its arity is wrong */
+    ACTIVE_CLIENT = 1 << 2,   /* the client is not logged in, has rules, subscribes or monitors */
+    ACTIVE_MULTI = 1 << 3,    /* the client is inside MULTI */
+    ACTIVE_ROUTE = 1 << 4,    /* the request does not have its stores on this worker */
+    ACTIVE_PAUSE = 1 << 5,    /* CLIENT PAUSE is on */
+    ACTIVE_STATE = 1 << 6,    /* admission_may_refuse() */
+    ACTIVE_FEATURES = 1 << 7, /* the command needs a feature level that is not enabled */
+    ACTIVE_SLOTS = 1 << 8,    /* in a cluster, cluster_serves() is not sure of the request */
+    ACTIVE_MOVES = 1 << 9,    /* a slot migration holds some slots */
+    ACTIVE_PINS = 1 << 10,    /* the request's slots may be locked, or have been */
+    ACTIVE_MEMORY = 1 << 11,  /* maxmemory is set */
+    ACTIVE_COLD = 1 << 12,    /* some values are compressed or on disk */
+};
+
+/* These bits are permanent on many nodes, so the shortcut climbs their rows instead of ending. */
+#define ACTIVE_IN_SHORTCUT ((unsigned)(ACTIVE_MEMORY | ACTIVE_COLD))
 
 #define ADMISSION_DOWN "CLUSTERDOWN The cluster is down"
 #define ADMISSION_OUT_OF_MEMORY "OOM command not allowed when used memory > 'maxmemory'."
@@ -41,9 +64,28 @@ static inline bool admission_may_refuse(const struct worker *worker) {
  * called since. For assertions. */
 bool admission_is_fresh(const struct worker *worker);
 
-/* Whatever can refuse or hold a data command here must also make admission_is_plain() false. */
+/* Climbs the rows with ACTIVE_BACKLOG for the connection's next request, before it is dispatched.
+ * Returns true if the request is held. */
+bool admission_holds_for_backlog(struct worker *worker, struct connection *connection,
+                                 const struct route *route);
+/* Likewise under a stop. */
+bool admission_holds_in_stop(struct worker *worker, struct connection *connection);
+/* Likewise for the retry of a held request, before its routing would lock stores. */
+bool admission_holds_retry(struct worker *worker, struct connection *connection);
+
+/* Climbs all further rows. If the request is granted, it must be queued or run at once. is_stopped:
+ * all other workers stand still. */
 enum admission admission_decide(struct worker *worker, struct connection *connection,
-                                const struct request *request);
+                                const struct request *request, const struct route *route,
+                                bool is_stopped);
+/* Replaces admission_decide() if admission_is_plain(): climbs the rows with ACTIVE_IN_SHORTCUT. */
+enum admission admission_decide_plain(struct worker *worker, struct connection *connection,
+                                      const struct request *request, const struct route *route,
+                                      bool is_stopped);
+
+/* Whether the ladder takes the write token for this request. Dispatch gives it back. */
+bool admission_takes_token(const struct worker *worker, const struct connection *connection,
+                           const struct request *request);
 
 /* Whether the front may forward the request. False: admission_decide() is going to refuse it for
  * its arguments or its client, or CLIENT PAUSE holds it. Writes nothing. */
@@ -58,27 +100,63 @@ static inline bool admission_has_plain_client(const struct connection *connectio
            connection->subscriptions == NULL;
 }
 
-/* The common case at little cost: a plain command, of a client without rules, on a node that holds
- * nothing back. True means that admission_decide() would grant it, but for a level of features
- * that depends on the arguments: the caller must check `find_features` of the row. */
-static inline bool admission_is_plain(const struct worker *worker,
-                                      const struct connection *connection,
-                                      const struct request *request) {
+/* ACTIVE_FEATURES. A simple command has a fixed level, which saves a call. */
+static inline bool admission_lacks_level(const struct node *node,
+                                         const struct connection *connection,
+                                         const struct request *request) {
+    const struct command *row = request->command->command;
+    const unsigned allowed = atomic_load_explicit(&node->features.allowed, memory_order_relaxed);
+    return (request->command->is_simple ? row->features
+                                        : needs_level(row, request_args(connection, request),
+                                                      request->args_count)) > allowed;
+}
+
+/* ACTIVE_PINS, in a cluster. */
+static inline bool admission_meets_pins(const struct node *node,
+                                        const struct connection *connection,
+                                        const struct request *request) {
+    const struct pins *pins = node->keyspace->pins;
+    return request->awaits_pins ||
+           (pins_any(pins) &&
+            (!request_has_one_key(request) ||
+             pins_has(pins, cluster_owning_slot(node->cluster, connection->database,
+                                                request->first_slot))));
+}
+
+/* Whether one of these bits of enum activity is set. This function defines the bits. With constant
+ * `bits`, only their tests remain. */
+__attribute__((always_inline)) static inline bool
+admission_is_active(unsigned bits, const struct worker *worker, const struct connection *connection,
+                    const struct request *request, const struct route *route) {
     const struct command_entry *entry = request->command;
     const struct node *node = worker->node;
+    return ((bits & ACTIVE_BACKLOG) != 0 && worker->may_hold) ||
+           ((bits & ACTIVE_COMMAND) != 0 &&
+            (entry == NULL || !entry->is_plain ||
+             !command_arity_fits(entry->command, request->args_count))) ||
+           ((bits & ACTIVE_CLIENT) != 0 && !admission_has_plain_client(connection)) ||
+           ((bits & ACTIVE_MULTI) != 0 && connection_in_multi(connection)) ||
+           ((bits & ACTIVE_ROUTE) != 0 && route->kind != ROUTE_HERE) ||
+           ((bits & ACTIVE_PAUSE) != 0 && worker->is_paused) ||
+           ((bits & ACTIVE_STATE) != 0 && admission_may_refuse(worker)) ||
+           ((bits & ACTIVE_FEATURES) != 0 && admission_lacks_level(node, connection, request)) ||
+           (node->cluster != NULL &&
+            (((bits & ACTIVE_SLOTS) != 0 && !cluster_serves(node->cluster, connection, request)) ||
+             ((bits & ACTIVE_MOVES) != 0 && cluster_holds_slots(node->cluster)) ||
+             ((bits & ACTIVE_PINS) != 0 && admission_meets_pins(node, connection, request)))) ||
+           ((bits & ACTIVE_MEMORY) != 0 && node->store_options->maxmemory != 0) ||
+           ((bits & ACTIVE_COLD) != 0 && (worker->may_expand || worker->may_fetch));
+}
+
+/* The shortcut for GET, SET and their like. It applies if no bit is set whose rows only
+ * admission_decide() climbs, so it cannot skip a row that would see the request. */
+__attribute__((always_inline)) static inline bool
+admission_is_plain(const struct worker *worker, const struct connection *connection,
+                   const struct request *request, const struct route *route) {
+    const unsigned bits = ~(ACTIVE_BACKLOG | ACTIVE_IN_SHORTCUT);
+    const bool is_plain = !admission_is_active(bits, worker, connection, request, route);
     ASSERT_IN_TESTS(admission_is_fresh(worker));
-    return entry != NULL && entry->is_plain &&
-           command_arity_fits(entry->command, request->args_count) &&
-           admission_has_plain_client(connection) && !worker->is_paused &&
-           !admission_may_refuse(worker) &&
-           entry->command->features <=
-               atomic_load_explicit(&node->features.allowed, memory_order_relaxed) &&
-           (node->cluster == NULL ||
-            (cluster_serves(node->cluster, connection, request) &&
-             !cluster_holds_slots(node->cluster) &&
-             !pins_has(
-                 node->keyspace->pins,
-                 cluster_owning_slot(node->cluster, connection->database, request->first_slot))));
+    return is_plain;
 }
 
 /* For EXEC on a primary of a cluster: whether its reply may leave only under the lease. */
@@ -102,23 +180,6 @@ int64_t admission_heard_from_ms(const struct node *node);
  * looked at. False: it waits on until that ends. */
 bool admission_may_serve(const struct worker *worker, uint32_t database,
                          const struct queued_command *command);
-
-/* The slow path of admission_for_memory(), for a `room` other than REMOVAL_ROOM. */
-enum admission admission_at_maxmemory(struct worker *worker, struct connection *connection,
-                                      const struct request *request, enum removal_room room);
-
-/* Evicts or spills before any command, on the worker that will run the command. Only a command that
- * can take more memory is refused. Any script that may write can be held. */
-static inline enum admission admission_for_memory(struct worker *worker,
-                                                  struct connection *connection,
-                                                  const struct request *request) {
-    const enum removal_room room = worker_make_room(worker);
-    if (UNLIKELY(room != REMOVAL_ROOM)) {
-        return admission_at_maxmemory(worker, connection, request, room);
-    }
-    connection->had_memory = true;
-    return ADMISSION_GRANTED;
-}
 
 /* The slow half of admission_for_user(). */
 bool admission_check_user(struct worker *worker, struct connection *connection,

@@ -72,14 +72,16 @@ void client_counts_exclude(struct worker *worker, const struct counted_reply *co
 
 void client_counts_exclude_link(const struct connection *connection) {
     struct executor *executor = &connection->home->executor;
-    if (connection->face != FACE_OWN || connection->commands > WAITS_TRAIL_COMMANDS) {
+    if (connection->face != FACE_OWN || connection->commands >= WAITS_TRAIL_COMMANDS) {
         return; /* A node uses the main port, and its handshake is short. */
     }
     executor->corrections.connections -= connection->candidate == NULL;
     executor->corrections.read_bytes -= (int64_t)connection->read_bytes;
     executor->corrections.written_bytes -=
         (int64_t)(connection->written_bytes + connection_output_bytes(connection));
-    executor->corrections.commands -= (int64_t)connection->commands;
+    /* The command that detaches the connection has not been counted yet. */
+    executor->corrections.commands -= (int64_t)connection->commands + 1;
+    executor->statistics[connection->last_command->number].corrections.calls--;
     for (uint64_t i = 0; i < connection->commands; i++) {
         executor->statistics[connection->waits.trail.rows[i]].corrections.calls--;
     }

@@ -8,7 +8,6 @@
 #include "node/worker/client_counts.h"
 #include "node/worker/cluster.h"
 #include "node/worker/cold/expansion.h"
-#include "node/worker/cold/fetching.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/large_replies.h"
@@ -21,11 +20,9 @@
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
-#include "node/worker/script_needs.h"
 #include "node/worker/session/transactions.h"
 #include "node/worker/slots/compacting.h"
 #include "node/worker/slots/long_restore.h"
-#include "node/worker/slots/removal.h"
 #include "node/worker/slots/slot_load.h"
 #include "node/worker/steps.h"
 #include "node/worker/tracking/tracking.h"
@@ -107,7 +104,7 @@ static inline void note_sizes(struct worker *worker, const struct connection *co
     }
 }
 
-/* Answers DISPATCH_HOLD, and notes what the request waits for. */
+/* Answers DISPATCH_HOLD for a run that has ended unfinished, and notes what it waits for. */
 static enum dispatch_outcome hold_for(struct worker *worker, enum hold cause) {
     worker->hold_cause = cause;
     return DISPATCH_HOLD;
@@ -299,7 +296,6 @@ static enum dispatch_outcome run_in_steps(struct worker *worker, struct connecti
     struct execution_timer timer = executor_begin(&worker->executor, command->command,
                                                   &connection->reply, may_be_long(command));
     if (!steps_run(worker, &call)) {
-        connection->commands--;
         return DISPATCH_AGAIN;
     }
     connection->flags |= CONNECTION_FOLLOWS;
@@ -318,7 +314,6 @@ static enum dispatch_outcome run_restore(struct worker *worker, struct connectio
         executor_begin(&worker->executor, command->command, &connection->reply, false);
     executor_run(&worker->executor, &call);
     if (call.restoring->is_unfinished) {
-        connection->commands--;
         long_restore_pause(worker, connection->requests->restore);
         return hold_for(worker, HOLD_RESTORE);
     }
@@ -512,7 +507,6 @@ static enum dispatch_outcome run_waiting(struct worker *worker, struct connectio
     if (is_done) {
         return DISPATCH_DONE;
     }
-    connection->commands--;
     if (session.waits) {
         return hold_for(worker, HOLD_SCRIPT);
     }
@@ -533,39 +527,16 @@ static enum dispatch_outcome run_waiting(struct worker *worker, struct connectio
     return DISPATCH_BLOCK;
 }
 
-/* Takes the write token for EXEC or PIN. Any result but DISPATCH_DONE says how the request
- * waits. */
-static enum dispatch_outcome take_token(struct worker *worker, struct connection *connection) {
-    if (worker->node->cluster != NULL && script_needs_of_queue(worker, connection).stop) {
-        return DISPATCH_STOP;
-    }
-    if (!write_token_take(worker)) {
-        /* The holder may become busy, and the request is then answered with BUSY. */
-        connection->requests->items[connection->requests->next].awaits_store = true;
-        return hold_for(worker, HOLD_TOKEN);
-    }
-    if (pin_waits_is_overtaken(worker, connection)) {
-        write_token_give_back(worker);
-        return DISPATCH_STOP;
-    }
-    return DISPATCH_DONE;
-}
-
 /* A script runs beside other workers for as long as it can: node/scripts/isolation.h. PIN runs
- * here, too, because it needs the write token. */
+ * here, too, because it has the write token. */
 static enum dispatch_outcome run_script(struct worker *worker, struct connection *connection,
-                                        const struct queued_command *command) {
-    bool was_alone = worker_is_alone(worker);
-    bool needs_token = !was_alone && (command->command->command->rules & RULE_RUNS_QUEUE) != 0;
-    const enum dispatch_outcome outcome =
-        needs_token ? take_token(worker, connection) : DISPATCH_DONE;
-    if (outcome != DISPATCH_DONE) {
-        connection->commands--;
-        return outcome;
-    }
+                                        const struct queued_command *command,
+                                        const struct request *request) {
+    const bool was_alone = worker_is_alone(worker);
+    const bool has_token = admission_takes_token(worker, connection, request);
     struct session session;
-    connection->commands -= !run_session(worker, connection, command, &session);
-    if (needs_token) {
+    run_session(worker, connection, command, &session);
+    if (has_token) {
         write_token_give_back(worker);
     }
     if (UNLIKELY(!was_alone && worker->is_alone)) {
@@ -674,13 +645,14 @@ begin_long_read(struct worker *worker, struct connection *connection,
         tell_monitors(worker, connection, command);
     }
     reply_null(reply);
+    connection_count_command(connection, command->command);
     end_reply(worker, connection, mark);
     quorum_gate_postpone(connection);
     reply_rewind(reply, mark);
     return DISPATCH_BLOCK;
 }
 
-/* Runs a request with RULE_READS_LONG. KEYS may have to wait for earlier ones. */
+/* Runs a request with RULE_READS_LONG. */
 __attribute__((noinline)) static enum dispatch_outcome
 run_read(struct worker *worker, struct connection *connection, const struct queued_command *command,
          const struct request *request) {
@@ -688,10 +660,6 @@ run_read(struct worker *worker, struct connection *connection, const struct queu
     const struct reply_mark mark = reply_mark_here(&connection->reply);
     const unsigned flags = command->command->command->flags;
     enum dispatch_outcome outcome = DISPATCH_DONE;
-    if (UNLIKELY((flags & COMMAND_GATHERS) != 0) && long_reads_hold(worker, connection)) {
-        connection->commands--;
-        return DISPATCH_HOLD;
-    }
     environment->read_limits =
         UNLIKELY(worker->overflows) ? long_reads_overflow_limits(connection) : &long_reads_limits;
     if ((flags & COMMAND_BLOCKING) != 0) {
@@ -794,12 +762,12 @@ note_reply(const struct worker *worker, struct connection *connection, const str
     }
 }
 
+/* Runs any admitted request, in the way that its command needs. */
 static enum dispatch_outcome execute(struct worker *worker, struct connection *connection,
                                      const struct request *request, bool is_stopped,
                                      const struct route *route, struct reply_mark *mark) {
     unsigned flags = request->command->command->flags;
     struct queued_command command = request_command(connection, request);
-    gate_begin_group(worker);
     if (UNLIKELY((connection->flags & CONNECTION_BULK_SHARE) != 0)) {
         notes_mark_command(worker, 0);
     }
@@ -822,7 +790,7 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     }
     if (transaction_runs_script(connection, request->command->command) ||
         (UNLIKELY(request->is_step) && remote_step_of(connection).will_pin)) {
-        return run_script(worker, connection, &command);
+        return run_script(worker, connection, &command, request);
     }
     if (UNLIKELY(route->kind == ROUTE_IN_STEPS)) {
         return run_in_steps(worker, connection, &command);
@@ -834,21 +802,10 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     return DISPATCH_DONE;
 }
 
-/* Adds a request to the queue of MULTI. A full server refuses only commands that need memory, as it
- * does outside of MULTI. client-query-buffer-limit bounds the queue itself. */
+/* Adds a request to the queue of MULTI. */
 static void queue(struct worker *worker, struct connection *connection,
                   const struct request *request) {
-    if ((request->command->command->flags & COMMAND_NO_MULTI) != 0) {
-        admission_reject(worker, connection, request->command,
-                         "ERR Command not allowed inside a transaction");
-        return;
-    }
     struct queued_command queued = request_command(connection, request);
-    if (!request->is_for_node && UNLIKELY(worker_make_room(worker) == REMOVAL_NO_ROOM) &&
-        (queued_command_flags(worker, &queued) & COMMAND_DENY_OOM) != 0) {
-        admission_reject(worker, connection, request->command, ADMISSION_OUT_OF_MEMORY);
-        return;
-    }
     if (UNLIKELY(!transaction_queue(connection->transaction, &queued))) {
         admission_reject(worker, connection, request->command, PARSER_OUT_OF_MEMORY);
         return;
@@ -860,115 +817,6 @@ static void queue(struct worker *worker, struct connection *connection,
     }
 }
 
-/* EXEC: what its commands want of the cluster's map is settled before they run, so that a stop does
- * not wait for it. False: it is not yet. */
-static bool plan_queue(struct worker *worker, struct connection *connection) {
-    const struct node *node = worker->node;
-    if (connection->plan == NULL) {
-        if (node->plan_queue == NULL || !connection_in_multi(connection) ||
-            connection->transaction->is_aborted ||
-            !transaction_has_rule(connection, RULE_CHANGES_MAP)) {
-            return true;
-        }
-        connection->plan = node->plan_queue(worker, connection);
-    }
-    return connection->plan->kind->is_there(connection, connection->plan);
-}
-
-/* Commits the overrides that a command or EXEC changes, before it runs. Returns false until the
- * cluster has answered. */
-static bool plan_overrides(struct worker *worker, struct connection *connection,
-                           const struct request *request) {
-    const struct node *node = worker->node;
-    if (connection->plan == NULL && node->plan_overrides != NULL) {
-        const struct queued_command command = request_command(connection, request);
-        const struct transaction *queue = connection->transaction;
-        if (!connection_in_multi(connection)) {
-            connection->plan = node->plan_overrides(worker, connection, &command, 1);
-        } else if (node->cluster->shares_config && !queue->is_aborted && !queue->has_lost_watch) {
-            connection->plan =
-                node->plan_overrides(worker, connection, queue->commands, queue->commands_count);
-        }
-        connection->has_override_plan = connection->plan != NULL;
-    }
-    return connection->plan == NULL ||
-           connection->plan->kind->is_there(connection, connection->plan);
-}
-
-/* Evicts or spills to free memory for the request. Returns false if the request must not run now;
- * *outcome then says why. */
-__attribute__((always_inline)) static inline bool
-make_room(struct worker *worker, struct connection *connection, const struct request *request,
-          bool is_stopped, enum dispatch_outcome *outcome) {
-    enum admission admission = admission_for_memory(worker, connection, request);
-    *outcome = admission == ADMISSION_REFUSED ? DISPATCH_DONE : DISPATCH_HOLD;
-    /* While the others stand still for it, it has waited before. */
-    return admission == ADMISSION_GRANTED || (admission == ADMISSION_HELD && is_stopped);
-}
-
-/* The slow half of has_values(). */
-__attribute__((noinline)) static bool prepare_values(struct worker *worker,
-                                                     struct connection *connection, bool is_stopped,
-                                                     enum dispatch_outcome *outcome) {
-    const struct request_list *list = connection->requests;
-    const struct queued_command command = request_command(connection, &list->items[list->next]);
-    bool is_cold = false;
-    *outcome = worker->may_fetch ? fetching_prepare(worker, connection, is_stopped, &is_cold)
-                                 : DISPATCH_DONE;
-    return *outcome == DISPATCH_DONE &&
-           ((!worker->may_expand && !is_cold) || expansion_admit(worker, connection, &command));
-}
-
-/* Whether the next request can run without reading the disk, and its cold values fit in
- * memory. If not, *outcome says how the request waits, or that it was refused. Comes after
- * make_room(), which may compress or spill. */
-static inline bool has_values(struct worker *worker, struct connection *connection, bool is_stopped,
-                              enum dispatch_outcome *outcome) {
-    return LIKELY(!worker->may_expand && !worker->may_fetch) ||
-           prepare_values(worker, connection, is_stopped, outcome);
-}
-
-/* What becomes of a request that was admitted. */
-static enum dispatch_outcome proceed(struct worker *worker, struct connection *connection,
-                                     const struct request *request, bool is_stopped,
-                                     const struct route *route, struct reply_mark *mark) {
-    if (UNLIKELY(route->kind == ROUTE_TRAVEL || route->kind == ROUTE_WAIT)) {
-        return route->kind == ROUTE_TRAVEL ? DISPATCH_TRAVEL : hold_for(worker, HOLD_STORE);
-    }
-    if (UNLIKELY(request_is_queued(connection, request))) {
-        queue(worker, connection, request);
-        return DISPATCH_DONE;
-    }
-    if (UNLIKELY((request->command->command->rules & (RULE_RUNS_QUEUE | RULE_CHANGES_CONFIG)) !=
-                 0) &&
-        !(plan_overrides(worker, connection, request) && plan_queue(worker, connection))) {
-        return hold_for(worker, HOLD_PLAN);
-    }
-    enum dispatch_outcome outcome;
-    if (UNLIKELY(!make_room(worker, connection, request, is_stopped, &outcome))) {
-        return outcome;
-    }
-    if (route->kind == ROUTE_STOP || (UNLIKELY(request->needs_shard) && !worker_is_alone(worker))) {
-        return DISPATCH_STOP;
-    }
-    if (route->kind != ROUTE_IN_STEPS && !has_values(worker, connection, is_stopped, &outcome)) {
-        return outcome;
-    }
-    if (LIKELY(connection->gather.store_count == 0)) { /* A gather's parts are one command. */
-        connection_count_command(connection, request->command);
-    }
-    size_t bytes_before = reply_bytes(&connection->reply);
-    size_t text_before = mark->at;
-    outcome = execute(worker, connection, request, is_stopped, route, mark);
-    if (LIKELY(outcome == DISPATCH_DONE || outcome == DISPATCH_BLOCK)) {
-        struct queued_command command = request_command(connection, request);
-        /* A gather has moved the mark back to where its first part wrote. */
-        note_sizes(worker, connection, &command, request->bytes,
-                   reply_bytes(&connection->reply) - bytes_before + (text_before - mark->at));
-    }
-    return outcome;
-}
-
 void dispatch_end_reply(struct worker *worker, struct connection *connection,
                         struct reply_mark mark) {
     if (connection->face != FACE_TUNNEL) {
@@ -977,96 +825,106 @@ void dispatch_end_reply(struct worker *worker, struct connection *connection,
     end_reply(worker, connection, mark);
 }
 
-/* Admits and runs any request. Out of line, so that dispatch_plain() stays short. */
-__attribute__((noinline)) static enum dispatch_outcome
-dispatch_any(struct worker *worker, struct connection *connection, const struct request *request,
-             bool is_stopped, const struct route *route) {
-    struct reply_mark mark = reply_mark_here(&connection->reply);
-    enum dispatch_outcome outcome = DISPATCH_DONE;
-    /* An error must not follow the first parts of a gather's reply. */
-    switch (UNLIKELY(connection->gather.store_count != 0)
-                ? ADMISSION_GRANTED
-                : admission_decide(worker, connection, request)) {
-    case ADMISSION_GRANTED:
-        outcome = proceed(worker, connection, request, is_stopped, route, &mark);
-        break;
-    case ADMISSION_REFUSED:
-        if (connection->face == FACE_TUNNEL) {
-            remote_notify_answer(connection, mark);
-        }
-        break;
-    case ADMISSION_SUSPENDED:
-        return DISPATCH_SUSPEND;
-    case ADMISSION_HELD:
-        return DISPATCH_HOLD;
+/* Returns the outcome for a request that admission has not granted. A refusal ends the request. */
+__attribute__((noinline)) static enum dispatch_outcome turn_away(struct worker *worker,
+                                                                 struct connection *connection,
+                                                                 enum admission admission,
+                                                                 struct reply_mark mark) {
+    if (admission != ADMISSION_REFUSED) {
+        static const enum dispatch_outcome outcomes[] = {
+            [ADMISSION_SUSPENDED] = DISPATCH_SUSPEND, [ADMISSION_HELD] = DISPATCH_HOLD,
+            [ADMISSION_FETCHES] = DISPATCH_FETCH,     [ADMISSION_TRAVELS] = DISPATCH_TRAVEL,
+            [ADMISSION_STOPS] = DISPATCH_STOP,
+        };
+        return outcomes[admission];
     }
-    if (LIKELY(outcome == DISPATCH_DONE)) {
-        end_reply(worker, connection, mark);
-    }
-    return outcome;
-}
-
-/* Runs a data command that is admitted, is not queued, and has its stores. It takes the same steps
- * as in dispatch_any(), without the questions that such a command answers with no. */
-static inline enum dispatch_outcome dispatch_plain(struct worker *worker,
-                                                   struct connection *connection,
-                                                   const struct request *request, bool is_stopped) {
-    struct reply_mark mark = reply_mark_here(&connection->reply);
-    enum dispatch_outcome outcome;
-    if ((LIKELY(worker->node->store_options->maxmemory == 0) ||
-         make_room(worker, connection, request, is_stopped, &outcome)) &&
-        has_values(worker, connection, is_stopped, &outcome)) {
-        struct queued_command command = request_command(connection, request);
-        connection_count_command(connection, request->command);
-        gate_begin_group(worker);
-        note_reply(worker, connection, request->command->command);
-        size_t bytes_before = reply_bytes(&connection->reply);
-        run_data(worker, connection, &command, request, false);
-        note_sizes(worker, connection, &command, request->bytes,
-                   reply_bytes(&connection->reply) - bytes_before);
-    } else if (outcome != DISPATCH_DONE) {
-        return outcome;
+    if (connection->face == FACE_TUNNEL) {
+        remote_notify_answer(connection, mark);
     }
     end_reply(worker, connection, mark);
     return DISPATCH_DONE;
 }
 
-/* Runs a plain request whose level of features depends on its arguments: XADD. A level that the
- * node may not write yet needs the full admission. Out of line, because the call of find_features
- * would make dispatch_request() save registers for every GET. */
-__attribute__((noinline)) static enum dispatch_outcome
-dispatch_by_features(struct worker *worker, struct connection *connection,
-                     const struct request *request, bool is_stopped, const struct route *route) {
-    const unsigned level = request->command->command->find_features(
-        request_args(connection, request), request->args_count);
-    return level <= atomic_load_explicit(&worker->node->features.allowed, memory_order_relaxed)
-               ? dispatch_plain(worker, connection, request, is_stopped)
-               : dispatch_any(worker, connection, request, is_stopped, route);
-}
+/* What is known of a request before dispatch() begins. */
+enum way {
+    WAY_DATA, /* admission_is_plain(), and it ends in one run */
+    WAY_READ, /* admission_is_plain(), and it has RULE_READS_LONG */
+    WAY_ANY,
+};
 
-/* dispatch_plain() for a request with RULE_READS_LONG. */
-__attribute__((noinline)) static enum dispatch_outcome dispatch_read(struct worker *worker,
-                                                                     struct connection *connection,
-                                                                     const struct request *request,
-                                                                     bool is_stopped) {
-    const struct reply_mark mark = reply_mark_here(&connection->reply);
-    enum dispatch_outcome outcome;
-    if ((worker->node->store_options->maxmemory == 0 ||
-         make_room(worker, connection, request, is_stopped, &outcome)) &&
-        has_values(worker, connection, is_stopped, &outcome)) {
-        const struct queued_command command = request_command(connection, request);
-        const size_t bytes_before = reply_bytes(&connection->reply);
-        connection_count_command(connection, request->command);
-        gate_begin_group(worker);
+/* Admits a request, runs or queues it, and ends it. `way` is a constant, so each caller gets a copy
+ * without the questions that its requests answer with no. */
+__attribute__((always_inline)) static inline enum dispatch_outcome
+dispatch(struct worker *worker, struct connection *connection, const struct request *request,
+         bool is_stopped, const struct route *route, enum way way) {
+    struct reply_mark mark = reply_mark_here(&connection->reply);
+    enum admission admission = ADMISSION_GRANTED;
+    if (way == WAY_ANY) {
+        admission = admission_decide(worker, connection, request, route, is_stopped);
+    } else if (UNLIKELY(
+                   admission_is_active(ACTIVE_IN_SHORTCUT, worker, connection, request, route))) {
+        admission = admission_decide_plain(worker, connection, request, route, is_stopped);
+    }
+    if (UNLIKELY(admission != ADMISSION_GRANTED)) {
+        return turn_away(worker, connection, admission, mark);
+    }
+    if (way == WAY_ANY && request_is_queued(connection, request)) {
+        queue(worker, connection, request);
+        end_reply(worker, connection, mark);
+        return DISPATCH_DONE;
+    }
+
+    const struct queued_command command = request_command(connection, request);
+    const size_t bytes_before = reply_bytes(&connection->reply);
+    const size_t text_before = mark.at;
+    enum dispatch_outcome outcome = DISPATCH_DONE;
+    gate_begin_group(worker);
+    if (way == WAY_ANY) {
+        outcome = execute(worker, connection, request, is_stopped, route, &mark);
+    } else {
         note_reply(worker, connection, request->command->command);
-        outcome = run_read(worker, connection, &command, request);
+        if (way == WAY_READ) {
+            outcome = run_read(worker, connection, &command, request);
+        } else {
+            run_data(worker, connection, &command, request, false);
+        }
+    }
+
+    if (LIKELY(outcome == DISPATCH_DONE || outcome == DISPATCH_BLOCK)) {
+        /* A gather has moved the mark back to where its first part wrote. */
         note_sizes(worker, connection, &command, request->bytes,
-                   reply_bytes(&connection->reply) - bytes_before);
+                   reply_bytes(&connection->reply) - bytes_before + (text_before - mark.at));
     }
     if (LIKELY(outcome == DISPATCH_DONE)) {
+        connection_count_command(connection, command.command);
         end_reply(worker, connection, mark);
     }
     return outcome;
+}
+
+/* The copies of dispatch(). They are out of line, so that GET saves few registers. */
+__attribute__((noinline)) static enum dispatch_outcome
+dispatch_any(struct worker *worker, struct connection *connection, const struct request *request,
+             bool is_stopped, const struct route *route) {
+    return dispatch(worker, connection, request, is_stopped, route, WAY_ANY);
+}
+
+__attribute__((noinline)) static enum dispatch_outcome
+dispatch_data(struct worker *worker, struct connection *connection, const struct request *request,
+              bool is_stopped, const struct route *route) {
+    return dispatch(worker, connection, request, is_stopped, route, WAY_DATA);
+}
+
+/* For a command that is not simple. Its feature level may take a call to find, as for XADD. */
+__attribute__((noinline)) static enum dispatch_outcome
+dispatch_other(struct worker *worker, struct connection *connection, const struct request *request,
+               bool is_stopped, const struct route *route) {
+    if (!admission_is_plain(worker, connection, request, route)) {
+        return dispatch_any(worker, connection, request, is_stopped, route);
+    }
+    return (request->command->command->rules & RULE_READS_LONG) != 0
+               ? dispatch(worker, connection, request, is_stopped, route, WAY_READ)
+               : dispatch_data(worker, connection, request, is_stopped, route);
 }
 
 enum dispatch_outcome dispatch_request(struct worker *worker, struct connection *connection,
@@ -1079,16 +937,12 @@ enum dispatch_outcome dispatch_request(struct worker *worker, struct connection 
         worker->node->remote->begin_read(worker, connection);
     }
     connection->last_command = request->command;
-    if (LIKELY(route->kind == ROUTE_HERE && !connection_in_multi(connection) &&
-               admission_is_plain(worker, connection, request))) {
-        if (LIKELY(request->command->is_simple)) {
-            return dispatch_plain(worker, connection, request, is_stopped);
-        }
-        return request->command->command->find_features == NULL
-                   ? dispatch_read(worker, connection, request, is_stopped)
-                   : dispatch_by_features(worker, connection, request, is_stopped, route);
+    if (UNLIKELY(request->command == NULL || !request->command->is_simple)) {
+        return dispatch_other(worker, connection, request, is_stopped, route);
     }
-    return dispatch_any(worker, connection, request, is_stopped, route);
+    return LIKELY(admission_is_plain(worker, connection, request, route))
+               ? dispatch_data(worker, connection, request, is_stopped, route)
+               : dispatch_any(worker, connection, request, is_stopped, route);
 }
 
 void dispatch_answer(struct worker *worker, struct connection *connection,

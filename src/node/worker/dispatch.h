@@ -1,9 +1,9 @@
 /* Dispatch: what becomes of one request.
  *
- *   route (route.h) -> admit (admission.h) -> queue, inside MULTI
- *                                          -> make room -> fetch -> run -> bookkeeping -> reply
+ *   route (route.h) -> the ladder (admission.h) -> queue, inside MULTI
+ *                                               -> run -> epilogue: count, reply
  *
- * A plain request, see admission_is_plain(), goes straight to making room.
+ * A plain request, see admission_is_plain(), takes the same steps in a shorter copy of the code.
  */
 #ifndef TARN_WORKER_DISPATCH_H
 #define TARN_WORKER_DISPATCH_H

@@ -7,12 +7,6 @@
 
 #define ENABLING "TRYAGAIN The cluster is enabling this command on all nodes for its first use"
 
-/* Returns ADMISSION_HELD, and notes that the request waits for the cluster. */
-static enum admission held_for_cluster(struct worker *worker) {
-    worker->hold_cause = HOLD_FEATURES;
-    return ADMISSION_HELD;
-}
-
 /* The level that the command needs. In a cluster, naming a database other than 0 has one. */
 static unsigned level_of(const struct connection *connection, const struct queued_command *queued) {
     const struct command *command = queued->command->command;
@@ -70,7 +64,7 @@ enum admission feature_admission_decide(struct worker *worker, struct connection
         return ADMISSION_REFUSED;
     }
     if (scripts_await_level(worker, connection, request)) {
-        return held_for_cluster(worker);
+        return ADMISSION_HELD;
     }
     unsigned level = request->is_step ? FEATURES_ONE_SERVER : level_of(connection, &command);
     if (long_restore_has_begun(connection, request)) {
@@ -92,7 +86,7 @@ enum admission feature_admission_decide(struct worker *worker, struct connection
     }
     buffer_free(&error);
     return answer == FEATURES_GRANTED ? ADMISSION_GRANTED
-           : answer == FEATURES_WAIT  ? held_for_cluster(worker)
+           : answer == FEATURES_WAIT  ? ADMISSION_HELD
                                       : ADMISSION_REFUSED;
 }
 

@@ -52,13 +52,12 @@ static bool is_keys(const struct command_entry *entry) {
            (entry->command->flags & COMMAND_GATHERS) != 0;
 }
 
-bool long_reads_hold(struct worker *worker, struct connection *connection) {
+bool long_reads_hold(struct connection *connection) {
     struct request *request = &connection->requests->items[connection->requests->next];
     if (!is_keys(request->command) || atomic_load(&connection->home->keys_reads) < KEYS_READS_MAX) {
         return false;
     }
     request->awaits_store = true;
-    worker->hold_cause = HOLD_KEYS_READ;
     return true;
 }
 

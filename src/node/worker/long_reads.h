@@ -20,9 +20,8 @@ extern const struct read_limits long_reads_limits;
 /* Returns the limits for the connection's read during an overflow. */
 const struct read_limits *long_reads_overflow_limits(const struct connection *connection);
 
-/* Whether the connection's next request must be held under rule 5. If so, sets
- * worker.hold_cause. */
-bool long_reads_hold(struct worker *worker, struct connection *connection);
+/* Whether the connection's next request must be held under rule 5. */
+bool long_reads_hold(struct connection *connection);
 /* Blocks the connection until connection.long_read is done. The command's reply began at the mark,
  * and is taken out of the output. The worker still has the command's stores. */
 void long_reads_begin(struct worker *worker, struct connection *connection,

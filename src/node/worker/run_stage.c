@@ -3,20 +3,13 @@
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
-#include "node/worker/connection/client_eviction.h"
-#include "node/worker/connection/large_replies.h"
-#include "node/worker/connection/overflow.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/crash_details.h"
 #include "node/worker/dispatch.h"
-#include "node/worker/gate.h"
 #include "node/worker/holds.h"
-#include "node/worker/long_reads.h"
 #include "node/worker/look_ahead.h"
 #include "node/worker/mail.h"
 #include "node/worker/queues.h"
-#include "node/worker/session/transactions.h"
-#include "node/worker/slots/cutting.h"
 #include "node/worker/tracking/tracking.h"
 
 /* A turn ends at this much reply text. One write then sends all of it while it is still in the CPU
@@ -75,53 +68,6 @@ static void requests_finished(struct worker *worker, struct connection *connecti
     connection_resume_reading(connection);
 }
 
-/* Whether the request, or the queue before it, may have effects. A script always may. */
-static bool has_effects(const struct worker *worker, const struct connection *connection,
-                        const struct request *request) {
-    const struct command *row = request->command != NULL ? request->command->command : NULL;
-    return row != NULL && ((needs_access(row, row->flags) & ACCESS_EFFECTS) != 0 ||
-                           (row->session != NULL &&
-                            (transaction_needs(worker, connection).access & ACCESS_EFFECTS) != 0));
-}
-
-/* Whether the request, which uses these stores, has to wait. Clients that wait for a ready key come
- * first, and may need a stop. A write waits for room in the log or in an image. Any request may
- * wait for its client to read. If the answer is true, worker.hold_cause says why. */
-static bool must_hold(struct worker *worker, struct connection *connection, struct request *request,
-                      uint64_t stores) {
-    if (!serving_step(worker)) {
-        worker->hold_cause = HOLD_READY_KEYS;
-        return true;
-    }
-    if (UNLIKELY(worker->overflows) && overflow_holds(worker, connection)) {
-        worker->hold_cause = HOLD_OUTPUT;
-        return true;
-    }
-    if (UNLIKELY(worker->overflows) && large_replies_hold(worker, connection, request)) {
-        worker->hold_cause = HOLD_LARGE_REPLY;
-        return true;
-    }
-    if (!has_effects(worker, connection, request)) {
-        return false;
-    }
-    if (UNLIKELY(worker->overflows) && overflow_holds_writes(worker, connection)) {
-        worker->hold_cause = HOLD_RECEIVERS;
-        return true;
-    }
-    if (gate_awaits_space(worker)) {
-        worker->writes_held += !request->is_late;
-        request->is_late = true;
-        worker->hold_cause = HOLD_LOG_SPACE;
-        return true;
-    }
-    if (write_pacing_holds(worker, connection, request)) {
-        return true;
-    }
-    worker->hold_cause = HOLD_SNAPSHOT;
-    return cutting_holds_back(worker, request) ||
-           cutting_holds(worker, connection, request, stores & worker->locks.usable);
-}
-
 /* With several workers: finds where the request runs, and locks its stores. Pushes that come
  * meanwhile are not deferred, since no command of the connection is under way. */
 static void find_route(struct worker *worker, struct connection *connection,
@@ -168,7 +114,7 @@ static void retry_held(const struct worker *worker, struct connection *connectio
 static bool hold_again(struct worker *worker, struct connection *connection) {
     const struct request_list *list = connection->requests;
     if ((connection->home == worker && connection->closes) || list->next == list->count ||
-        !list->items[list->next].awaits_store || !long_reads_hold(worker, connection)) {
+        !list->items[list->next].awaits_store || !admission_holds_retry(worker, connection)) {
         return false;
     }
     hold(worker, connection);
@@ -250,7 +196,7 @@ static void run_requests(struct worker *worker, struct connection *connection) {
         if (UNLIKELY(worker->node->worker_count > 1)) {
             find_route(worker, connection, request, &route);
         }
-        if (UNLIKELY(worker->may_hold) && must_hold(worker, connection, request, route.stores)) {
+        if (UNLIKELY(worker->may_hold) && admission_holds_for_backlog(worker, connection, &route)) {
             hold(worker, connection);
             return;
         }
@@ -339,12 +285,10 @@ static enum dispatch_outcome dispatch_stopped(struct worker *worker,
     struct route route = {0};
     tracking_catch_up(connection);
     worker->running = connection;
-    const bool must_wait =
-        client_eviction_is_urgent(worker) || large_replies_hold(worker, connection, request) ||
-        (has_effects(worker, connection, request) &&
-         cutting_holds(connection->home, connection, request, worker->locks.usable));
     const enum dispatch_outcome outcome =
-        must_wait ? DISPATCH_HOLD : dispatch_request(worker, connection, request, true, &route);
+        admission_holds_in_stop(worker, connection)
+            ? DISPATCH_HOLD
+            : dispatch_request(worker, connection, request, true, &route);
     worker->running = NULL;
     return outcome;
 }
@@ -543,8 +487,7 @@ static void run_busy(struct worker *worker, struct connection *connection) {
         struct route route = {0};
         worker->hold_cause = HOLD_SCRIPT;
         if (outcome == REMOTE_RUNS_HERE &&
-            (connection->gather.store_count != 0 ||
-             dispatch_request(worker, connection, request, true, &route) != DISPATCH_DONE)) {
+            dispatch_request(worker, connection, request, true, &route) != DISPATCH_DONE) {
             hold(worker, connection);
             return;
         }

@@ -226,15 +226,15 @@ static enum wait_cause find_cause(struct worker *worker, struct connection *conn
     return holds_for_quorum(worker, connection) ? WAIT_FOR_QUORUM : WAIT_FOR_NOTHING;
 }
 
-bool write_pacing_holds(struct worker *worker, struct connection *connection,
-                        struct request *request) {
+enum wait_cause write_pacing_cause(struct worker *worker, struct connection *connection,
+                                   struct request *request) {
     struct client_pacing *client = &connection->pacing;
     decay(client, worker->now_ms);
     const uint64_t size_bytes =
         request->is_heavy ? client->size_bytes : estimate_bytes(connection, request);
     if (size_bytes < PACING_HEAVY_BYTES || !is_pacing(worker) ||
         !may_wait(worker, connection, request)) {
-        return false;
+        return WAIT_FOR_NOTHING;
     }
     if (!request->is_heavy) {
         request->is_heavy = true;
@@ -244,7 +244,7 @@ bool write_pacing_holds(struct worker *worker, struct connection *connection,
     }
     const enum wait_cause cause = find_cause(worker, connection);
     if (cause == WAIT_FOR_NOTHING) {
-        return false;
+        return WAIT_FOR_NOTHING;
     }
     if (client->due_position < worker->pacing.due_position) {
         worker->pacing.due_position = client->due_position;
@@ -255,6 +255,5 @@ bool write_pacing_holds(struct worker *worker, struct connection *connection,
     }
     worker->pacing.held_bytes += size_bytes;
     worker->pacing.check_position = 0;
-    worker->hold_cause = cause == WAIT_FOR_LOG ? HOLD_LOG_BACKLOG : HOLD_QUORUM_BACKLOG;
-    return true;
+    return cause;
 }

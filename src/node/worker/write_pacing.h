@@ -18,6 +18,8 @@
 #ifndef TARN_WORKER_WRITE_PACING_H
 #define TARN_WORKER_WRITE_PACING_H
 
+#include "core/execute/wait_causes.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -57,12 +59,12 @@ struct worker_pacing {
 bool write_pacing_may_retry(struct worker *worker);
 
 /* Starts a tick in which check_position has been reached, after holds_step(). Returns whether the
- * tick must pass its writes to write_pacing_holds(). */
+ * tick must pass its writes to write_pacing_cause(). */
 bool write_pacing_begin_tick(struct worker *worker);
 
-/* Returns true if the connection's next request must wait. In that case, sets worker.hold_cause
- * and arranges a wake-up. Otherwise admits the request. */
-bool write_pacing_holds(struct worker *worker, struct connection *connection,
-                        struct request *request);
+/* Returns what the connection's next request must wait for, and arranges a wake-up. Or admits the
+ * request, and returns WAIT_FOR_NOTHING. */
+enum wait_cause write_pacing_cause(struct worker *worker, struct connection *connection,
+                                   struct request *request);
 
 #endif

@@ -291,7 +291,6 @@ fetch_begin(struct worker *worker, struct connection *connection, bool is_stoppe
     const struct request *request = &list->items[list->next];
     /* Other clients wait for a stop, and for the pins of a step. */
     if (!is_stopped && !request->is_step && worker_make_room(worker) == REMOVAL_ROOM_COMES) {
-        worker->hold_cause = HOLD_MEMORY;
         return DISPATCH_HOLD;
     }
     if (list->fetch != NULL && list->next >= list->fetch->end) {

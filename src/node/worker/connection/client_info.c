@@ -121,12 +121,6 @@ static void append_memory(struct buffer *text, const struct connection *connecti
                   output_text, others, output - output_text, connection_memory_bytes(connection));
 }
 
-/* As in Redis, the command that asks does not count yet. */
-static uint64_t finished_commands(const struct connection *connection) {
-    bool is_in_command = connection->home->running == connection;
-    return connection->commands - (is_in_command && connection->commands > 0);
-}
-
 /* Appends the fields that Redis has, without a newline. */
 static void append(struct buffer *text, const struct connection *connection, bool has_lost) {
     append_identity(text, connection, has_lost);
@@ -141,7 +135,7 @@ static void append(struct buffer *text, const struct connection *connection, boo
     buffer_format(text, " io-thread=%u tot-net-in=%llu tot-net-out=%llu tot-cmds=%llu",
                   connection->home->index, (unsigned long long)connection->read_bytes,
                   (unsigned long long)connection->written_bytes,
-                  (unsigned long long)finished_commands(connection));
+                  (unsigned long long)connection->commands);
 }
 
 void client_info_append_link(struct buffer *text, const struct client_link *link) {

@@ -164,7 +164,7 @@ START_TEST(admission_may_not_go_by_a_former_role) {
     struct workers *workers = workers_new(1);
     const struct peer peer = peer_new(workers, 0);
     node_state_writable(&workers->node)->is_replica = true;
-    admission_is_plain(workers_at(workers, 0), peer.connection, &(struct request){0});
+    admission_is_plain(workers_at(workers, 0), peer.connection, &(struct request){0}, NULL);
 }
 END_TEST
 
