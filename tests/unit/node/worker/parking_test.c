@@ -290,13 +290,17 @@ START_TEST(only_the_first_write_is_retried_while_no_memory_is_freed) {
     ck_assert_uint_eq(locks_take(workers_at(workers, 2), 2), 0); /* the store of all victims */
     workers->store_options.maxmemory = 1;
     worker->memory_ceiling = 1;
+    const bool publishes = _i == 1;
+    if (publishes) {
+        overflow();
+    }
     for (int i = 0; i < PEERS; i++) {
-        peer_say(&peers[i], "SET b 1\r\n");
+        peer_say(&peers[i], publishes ? "PUBLISH b 1\r\n" : "SET b 1\r\n");
         for (int tick = 0; tick < 4; tick++) {
             workers_tick(workers, 0);
         }
     }
-    ck_assert_uint_eq(parking_count(worker, HOLD_MEMORY), PEERS);
+    ck_assert_uint_eq(parking_count(worker, publishes ? HOLD_PUBLISH : HOLD_MEMORY), PEERS);
     const uint64_t retries = worker->parking.retries;
     for (int tick = 0; tick < 10; tick++) {
         workers_tick(workers, 0);
@@ -308,7 +312,7 @@ START_TEST(only_the_first_write_is_retried_while_no_memory_is_freed) {
     loop_timer_stop(worker->loop, &worker->parking.timer);
     worker_tick(worker); /* The first write has woken the worker for the others. */
     for (int i = 0; i < PEERS; i++) {
-        peer_expect(&peers[i], OK);
+        peer_expect(&peers[i], publishes ? ":0\r\n" : OK);
     }
     end();
 }
@@ -316,7 +320,7 @@ END_TEST
 
 /* ---- order ---- */
 
-START_TEST(requests_keep_their_order_when_their_cause_changes) {
+START_TEST(requests_of_all_causes_run_in_the_order_in_which_they_were_first_held) {
     begin(1);
     join_cluster();
     hold_key(true);
@@ -325,7 +329,7 @@ START_TEST(requests_keep_their_order_when_their_cause_changes) {
     say(1, "APPEND b 2\r\n");
     say(2, "APPEND b 3\r\n");
     ck_assert_uint_eq(parking_count(worker, HOLD_KEY), 1);
-    say(1, "PING\r\n"); /* Input wakes this client alone, so it is parked again after the third. */
+    say(1, "PING\r\n"); /* Input wakes this client alone, and it keeps its place. */
     hold_slot(false);
     hold_key(false);
     workers_settle(workers);
@@ -468,8 +472,8 @@ int main(void) {
                         UNIT_COUNT(causes));
     tcase_add_test(tcase, a_request_behind_unread_replies_is_retried_when_its_client_reads);
     tcase_add_test(tcase, a_large_reply_is_not_retried_until_the_one_before_it_has_left);
-    tcase_add_test(tcase, only_the_first_write_is_retried_while_no_memory_is_freed);
-    tcase_add_test(tcase, requests_keep_their_order_when_their_cause_changes);
+    tcase_add_loop_test(tcase, only_the_first_write_is_retried_while_no_memory_is_freed, 0, 2);
+    tcase_add_test(tcase, requests_of_all_causes_run_in_the_order_in_which_they_were_first_held);
     tcase_add_test(tcase, a_command_that_may_change_the_node_retries_all_and_a_report_does_not);
     tcase_add_test(tcase, a_parked_write_is_refused_as_soon_as_new_ones_are);
     tcase_add_test(tcase, a_lost_wake_up_delays_a_request_by_a_second_of_housekeeping);
