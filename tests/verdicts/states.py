@@ -286,6 +286,8 @@ def paused_writes(lab: Lab) -> None:
     lab.node.tell(f"CLIENT PAUSE {LONG_MS} WRITE")
     lab.holds.add("pause")
     lab.spared.add("client unpause")
+    if lab.entry is not lab.node:
+        lab.spared |= {"publish", "spublish"}  # The owner holds them, but the entry node waits only briefly.
 
 
 def paused(lab: Lab) -> None:
