@@ -218,24 +218,28 @@ struct claim {
 
 struct claiming {
     struct buffer *claims;
+    struct wait *wait;
     int64_t ticket_us;
     struct slot_set slots; /* those that have been claimed */
 };
 
-/* Adds a claim for the slot, unless the request has one. */
+/* Marks the slot and adds a claim for it, unless the request has one. */
 static void claim_slot(void *context, uint16_t slot) {
     struct claiming *claiming = context;
     if (!slot_set_has(&claiming->slots, slot)) {
         slot_set_add(&claiming->slots, slot);
+        mark_slot(claiming->wait, slot);
         const struct claim claim = {.ticket_us = claiming->ticket_us, .slot = slot};
         buffer_append(claiming->claims, &claim, sizeof(claim));
     }
 }
 
-/* Records the claims of a request that is about to be parked. `last` is its claim for the shard. */
+/* Marks the slots of a request that is about to be parked, and records its claims. `last` is its
+ * claim for the shard. The walk's context is the request's wait. */
 static void add_claims(struct worker *worker, struct walk walk, const struct request *request,
                        struct claim last) {
-    struct claiming claiming = {.claims = &worker->pin_claims.claims, .ticket_us = last.ticket_us};
+    struct claiming claiming = {
+        .claims = &worker->pin_claims.claims, .wait = walk.context, .ticket_us = last.ticket_us};
     if (parking_is_empty(worker, HOLD_PINS)) {
         buffer_clear(claiming.claims);
         worker->pin_claims.due_us = deadline_us_in(PIN_WAITS_LOOK_MS);
@@ -327,7 +331,7 @@ enum pin_wait pin_waits_admit(struct worker *worker, struct connection *connecti
     if (!wait.is_barred && (!request->awaits_pins || keeps_marks)) {
         return PIN_WAIT_NONE;
     }
-    if (!wait.needs_shard) {
+    if (!wait.needs_shard && result_of(&wait) != PIN_WAIT_GOES_ON) {
         walk.visit = mark_slot;
         walk_request(&walk, request);
     }
