@@ -1,10 +1,12 @@
 #include "node/worker/holds.h"
 
 #include "base/io/clock.h"
+#include "node/worker/admission.h"
 #include "node/worker/cluster.h"
 #include "node/worker/cold/compressing.h"
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
+#include "node/worker/connection/quorum_gate.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/read_leases.h"
@@ -179,7 +181,9 @@ static unsigned node_state_of(const struct worker *worker) {
     const struct node *node = worker->node;
     return (unsigned)worker->lacks_lease | (unsigned)worker->log_has_failed << 1 |
            (unsigned)node_log_is_at_max(node) << 2 | (unsigned)node_flags_refuse(node) << 3 |
-           (unsigned)worker->is_paused << 4;
+           (unsigned)worker->is_paused << 4 | (unsigned)admission_has_replicas(node) << 5 |
+           (unsigned)quorum_lacks_space(&node->quorum, quorum_gate_members(node) - 1) << 6 |
+           (unsigned)node_has_flag(node, NODE_IS_CUT_OFF) << 7;
 }
 
 /* Whether this tick retries all parked requests. */

@@ -6,8 +6,8 @@
  *    once for all requests in the queue.
  *
  * All parked requests are retried after a stop or a change of the node's state, because they may
- * be refused or redirected now. They are also retried once a second. That turns a missing wake-up
- * into a delay, and delivers the refusals that nothing announces, such as NOREPLICAS.
+ * be refused or redirected now. They are also retried once a second, which turns a missing wake-up
+ * into a delay.
  *
  * In a test build, TARN_TEST_WAKE_UPS=yes retries all parked requests in every tick. If one of them
  * runs without a wake-up, that wake-up may still be on its way from another thread. The process

@@ -369,6 +369,24 @@ START_TEST(a_parked_write_is_refused_as_soon_as_new_ones_are) {
 }
 END_TEST
 
+START_TEST(a_parked_write_is_refused_as_soon_as_replicas_are_missing) {
+    begin(1);
+    workers->options.min_replicas_to_write = 1;
+    workers->options.min_replicas_max_lag = 10;
+    struct quorum_member member = {.is_connected = true, .heard_ms = INT64_MAX};
+    quorum_report(&node->quorum, 0, &member);
+    hold_key(true);
+    say(0, "SET b 1\r\n");
+    workers_expect_parked(workers, 0, HOLD_KEY);
+    member.heard_ms = INT64_MIN + 1;
+    quorum_report(&node->quorum, 0, &member);
+    workers_tick(workers, 0);
+    peer_expect(&peers[0], "-NOREPLICAS Not enough good replicas to write.\r\n");
+    hold_key(false);
+    end();
+}
+END_TEST
+
 /* Holds a request, and ends its cause without a wake-up. */
 static void lose_wake_up(void) {
     run_script(true);
@@ -476,6 +494,7 @@ int main(void) {
     tcase_add_test(tcase, requests_of_all_causes_run_in_the_order_in_which_they_were_first_held);
     tcase_add_test(tcase, a_command_that_may_change_the_node_retries_all_and_a_report_does_not);
     tcase_add_test(tcase, a_parked_write_is_refused_as_soon_as_new_ones_are);
+    tcase_add_test(tcase, a_parked_write_is_refused_as_soon_as_replicas_are_missing);
     tcase_add_test(tcase, a_lost_wake_up_delays_a_request_by_a_second_of_housekeeping);
     if (TARN_CHECKS) {
         tcase_add_loop_test_raise_signal(tcase, the_check_aborts_on_a_lost_wake_up, SIGABRT, 0, 2);
