@@ -138,9 +138,9 @@ static void report_lost(uint64_t holds) {
     assertion_failed(__FILE__, __LINE__, fact);
 }
 
-/* Marks the requests whose causes are not `due`, because this tick retries them anyway. Aborts if
- * a suspected cause is still not among the `ended` ones after LOST_AFTER_CHECKS. */
-static void probe(struct worker *worker, uint64_t ended, uint64_t due) {
+/* Marks the requests of the causes in `events` that have not ended, because this tick retries them
+ * anyway. Aborts if a suspected cause has still not ended after LOST_AFTER_CHECKS. */
+static void probe(struct worker *worker, uint64_t ended, uint64_t events) {
     struct parking *parking = &worker->parking;
     parking->suspected &= ~ended;
     parking->suspected_checks =
@@ -148,7 +148,7 @@ static void probe(struct worker *worker, uint64_t ended, uint64_t due) {
     if (parking->suspected_checks >= LOST_AFTER_CHECKS) {
         report_lost(parking->suspected);
     }
-    for (uint64_t left = parking->occupied & ~due; left != 0; left &= left - 1) {
+    for (uint64_t left = events & ~ended; left != 0; left &= left - 1) {
         LIST_FOR_EACH(link, &parking->queues[__builtin_ctzll(left)]) {
             connection_at(link)->waits.place.probed_tick = worker->ticks;
         }
@@ -157,7 +157,7 @@ static void probe(struct worker *worker, uint64_t ended, uint64_t due) {
 
 void holds_check_run(struct worker *worker, struct parking_place place) {
     struct parking *parking = &worker->parking;
-    if (place.probed_tick == worker->ticks && !parking->retries_all) {
+    if (place.probed_tick == worker->ticks) {
         parking->suspected |= HOLD_BIT(place.hold);
         parking->occupied |= HOLD_BIT(place.hold); /* The next ticks look for the wake-up. */
         parking_start_timer(worker);
@@ -166,11 +166,9 @@ void holds_check_run(struct worker *worker, struct parking_place place) {
 
 void holds_check_end(const struct worker *worker) {
     const struct parking *parking = &worker->parking;
-    for (uint64_t left = parking->suspected & atomic_load(&parking->armed); left != 0;
-         left &= left - 1) {
-        if (rows[__builtin_ctzll(left)].has_ended == NULL) {
-            report_lost(left);
-        }
+    const uint64_t lost = parking->suspected & atomic_load(&parking->armed);
+    if (lost != 0 && !parking->retries_all) {
+        report_lost(lost);
     }
 }
 
@@ -186,15 +184,14 @@ static unsigned node_state_of(const struct worker *worker) {
            (unsigned)node_has_flag(node, NODE_IS_CUT_OFF) << 7;
 }
 
-/* Whether this tick retries all parked requests. */
-static bool take_retry_of_all(struct worker *worker) {
+/* Whether the node has changed since the last call. */
+static bool take_node_change(struct worker *worker) {
     struct parking *parking = &worker->parking;
     const unsigned state = node_state_of(worker);
-    const bool is_due = parking->retries_all || state != parking->node_state ||
-                        (worker->cron_is_due && (worker->cron_runs + 1) % RETRY_ALL_PERIODS == 0);
+    const bool has_changed = parking->retries_all || state != parking->node_state;
     parking->retries_all = false;
     parking->node_state = state;
-    return is_due;
+    return has_changed;
 }
 
 /* Whether the queue begins with another request than at the last call. */
@@ -217,23 +214,26 @@ static bool check_delay(struct connection *connection) {
 
 void holds_step(struct worker *worker) {
     struct parking *parking = &worker->parking;
-    uint64_t ended = parking_take_wake_ups(worker);
+    uint64_t ended = parking_take_wake_ups(worker) | (take_node_change(worker) ? HOLDS_ALL : 0);
     uint64_t firsts = 0;
+    uint64_t events = 0;
     for (uint64_t left = parking->occupied; left != 0; left &= left - 1) {
         const enum hold hold = (enum hold)__builtin_ctzll(left);
         const struct hold_row *row = &rows[hold];
         firsts |= row->retries_first ? HOLD_BIT(hold) : 0;
+        events |= !row->retries_first && row->has_ended == NULL ? HOLD_BIT(hold) : 0;
         if ((row->retries_first && take_new_first(parking, hold)) ||
             (row->has_ended != NULL && row->has_ended(worker))) {
             ended |= HOLD_BIT(hold);
         }
     }
-    uint64_t due = take_retry_of_all(worker) ? HOLDS_ALL : ended;
     if (TARN_CHECKS && parking->checks_wake_ups) {
-        probe(worker, ended, due | firsts);
-        due = HOLDS_ALL;
+        probe(worker, ended, events);
+        ended |= events;
     }
-    parking_release(worker, due, firsts);
+    const bool retries_all =
+        worker->cron_is_due && (worker->cron_runs + 1) % RETRY_ALL_PERIODS == 0;
+    parking_release(worker, retries_all ? HOLDS_ALL : ended, firsts);
     if (parking->check_is_due && parking->has_delays) {
         parking->has_delays = false;
         parking_release_if(worker, check_delay);

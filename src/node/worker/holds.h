@@ -9,9 +9,10 @@
  * be refused or redirected now. They are also retried once a second, which turns a missing wake-up
  * into a delay.
  *
- * In a test build, TARN_TEST_WAKE_UPS=yes retries all parked requests in every tick. If one of them
- * runs without a wake-up, that wake-up may still be on its way from another thread. The process
- * aborts if it does not arrive within two seconds, or before the worker is freed.
+ * In a test build, TARN_TEST_WAKE_UPS=yes retries the requests that wait only for an event in every
+ * tick. If one of them runs without a wake-up, that wake-up may still be on its way from another
+ * thread. The process aborts if it does not arrive within two seconds, or before the worker is
+ * freed. Conditions are not checked, because one can hold briefly between two of its tests.
  *
  * Thread: the worker's.
  */

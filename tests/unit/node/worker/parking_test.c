@@ -435,6 +435,19 @@ START_TEST(the_check_accepts_a_wake_up_that_arrives_after_the_run) {
 }
 END_TEST
 
+START_TEST(the_check_does_not_retry_a_request_that_waits_for_a_condition) {
+    begin(1);
+    worker->parking.checks_wake_ups = true;
+    load(true);
+    say(0, "SET b 1\r\n");
+    const uint64_t retries = worker->parking.retries;
+    workers_settle(workers);
+    ck_assert_uint_eq(parking_count(worker, HOLD_LOADING), 1);
+    ck_assert_uint_eq(worker->parking.retries, retries);
+    end();
+}
+END_TEST
+
 /* ---- slot locks ---- */
 
 /* Runs the tick in which the marks of the parked requests are due. */
@@ -499,6 +512,7 @@ int main(void) {
     if (TARN_CHECKS) {
         tcase_add_loop_test_raise_signal(tcase, the_check_aborts_on_a_lost_wake_up, SIGABRT, 0, 2);
         tcase_add_test(tcase, the_check_accepts_a_wake_up_that_arrives_after_the_run);
+        tcase_add_test(tcase, the_check_does_not_retry_a_request_that_waits_for_a_condition);
     }
     tcase_add_test(tcase, marks_are_renewed_without_a_retry_until_their_request_leaves);
     tcase_add_loop_test(tcase, a_wait_for_a_slot_lock_ends_without_an_event, 0, 2);
