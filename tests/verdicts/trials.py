@@ -59,6 +59,7 @@ REFUSALS = re.compile(
 VARIABLE = [(re.compile(pattern), replacement) for pattern, replacement in (
     (r"127\.0\.0\.1:\d+", "ADDRESS"), (r"(the|execute|command|subcommand) '[^']*'", r"\1 NAME"),
     (r", with args beginning with.*| script: \w+, on @user_script.*|\. Try \w+ HELP\.", ""),
+    (r"(related files use) .*", r"\1 SIZE of ..."),
     (r"(MISCONF .{50}\S*) .*", r"\1 ..."), (r"\b\d+(\.\d+)? ?(bytes|[KMG]i?B)", "SIZE"))]
 
 Verdicts = dict[tuple[str, str], str]  # By request and context.
