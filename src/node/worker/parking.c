@@ -1,5 +1,6 @@
 #include "node/worker/parking.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 #include "node/worker/worker.h"
 
@@ -142,7 +143,7 @@ uint64_t parking_take_wake_ups(struct worker *worker) {
 static int compare_tickets(const void *one, const void *other) {
     const int64_t one_ticket = ticket_at(*(struct list *const *)one);
     const int64_t other_ticket = ticket_at(*(struct list *const *)other);
-    return (one_ticket > other_ticket) - (one_ticket < other_ticket);
+    return COMPARE(one_ticket, other_ticket);
 }
 
 /* Sorts the runnable connections after `before`, which have just been released, and counts them. */
