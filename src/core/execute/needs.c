@@ -21,7 +21,8 @@ unsigned needs_of_row(const struct command *row) {
         (row->categories & CATEGORY_SCRIPTING) != 0 && (flags & COMMAND_WRITE) != 0;
     const bool has_unnamed_keys =
         (row->rules & RULE_RUNS_SCRIPT) != 0 || row->reads_any_key != NULL;
-    /* A data command waits for its own slots, and PING or SELECT has nothing to wait for. */
+    /* These replies need not wait for the whole WAL. A data command waits only for the changes of
+     * its own slots, and PING or SELECT shows no data. */
     const bool has_own_wait =
         (flags & COMMAND_GATHERS) == 0 &&
         (row->session == NULL ||

@@ -36,7 +36,7 @@ enum need {
     NEED_STRICT_LEASE = 1 << 5, /* ... even with cluster-allow-reads-when-down */
     NEED_FUNCTIONS = 1 << 6,    /* it changes functions, which an open transaction may call */
     NEED_RUN_CHECKS = 1 << 7,   /* it may use keys that it does not name, which ACL rules cover */
-    /* What its reply waits for. */
+    /* The remaining bits delay the reply until the data that it shows is durable. */
     NEED_QUORUM = 1 << 8,    /* the reply shows data */
     NEED_WHOLE_LOG = 1 << 9, /* the reply may show any change, and not only those of its keys */
 };

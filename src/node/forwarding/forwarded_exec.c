@@ -124,7 +124,8 @@ static void keep_answers(struct connection *connection, const struct reply *repl
 }
 
 /* Notes the scripts that the owner has run or loaded, and counts the commands that only the owner
- * has run. `reply` is the array from EXEC. Returns whether the front must run some commands too. */
+ * has run. `reply` is the array from EXEC. Returns whether the entry node must also run some
+ * commands. */
 static bool note_queue(const struct connection *connection, const struct reply *reply) {
     const struct node *node = connection->home->node;
     const struct transaction *transaction = connection->transaction;

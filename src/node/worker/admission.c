@@ -42,7 +42,7 @@ enum context {
     BINDS = 1 << 7,     /* no context: the row also applies after ADMISSION_EXEMPT */
 };
 
-/* What the rows of the ladder look at. */
+/* The command under admission and its circumstances, as passed to each check. */
 struct applicant {
     enum context context;
     unsigned command_bit; /* ACTIVE_COMMAND or 0, which climb() tests once for all rows */
@@ -1276,7 +1276,7 @@ static const struct row {
     {for_log_space,       ACTIVE_BACKLOG,                  CLIENT},
     {for_write_pacing,    ACTIVE_BACKLOG,                  CLIENT},
     {for_snapshot,        ACTIVE_BACKLOG,                  CLIENT | STOPPED},
-    /* Who asks, and what for. */
+    /* These rows check the client's login and permissions, and the command itself. */
     {for_begun,           ACTIVE_COMMAND,                  CLIENT},
     {for_cluster_users,   ACTIVE_COMMAND | ACTIVE_CLIENT | ACTIVE_STATE, CLIENT},
     {for_command,         ACTIVE_COMMAND,                  CLIENT},
@@ -1301,7 +1301,7 @@ static const struct row {
     {for_script_memory,   0,                               SCRIPT},
     {for_script_slots,    0,                               SCRIPT},
     {for_features,        ACTIVE_COMMAND | ACTIVE_FEATURES | ACTIVE_SLOTS, CLIENT | SCRIPT},
-    /* What the run needs. */
+    /* These rows obtain the resources for running the command, such as stores and memory. */
     {for_route,           ACTIVE_ROUTE,                    BINDS | CLIENT},
     {for_queue,           ACTIVE_MULTI,                    BINDS | QUEUED},
     {for_plan,            ACTIVE_COMMAND,                  BINDS | REQUEST},
@@ -1346,8 +1346,8 @@ step(size_t index, enum admission before, const struct applicant applicant,
     STEPS_4(step, (first) + 4) STEPS_4(step, (first) + 8) STEPS_4(step, (first) + 12)
 _Static_assert(ROWS <= 64, "climb() must reach every row");
 
-/* Climbs the rows of the applicant's context. For CLIENT and FORWARDED, only these activity bits
- * count. The rows see a copy, so the compiler knows that they leave the context alone. */
+/* Runs the checks of the applicant's context in order. For CLIENT and FORWARDED, only the activity
+ * bits in `bits` count. The applicant is a copy, so the compiler can treat its context as fixed. */
 __attribute__((always_inline)) static inline enum admission climb(struct applicant applicant,
                                                                   unsigned bits) {
     if ((applicant.context & (CLIENT | FORWARDED)) != 0 &&

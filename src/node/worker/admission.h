@@ -123,8 +123,8 @@ static inline bool admission_meets_pins(const struct node *node,
                                                 request->first_slot))));
 }
 
-/* Whether one of these bits of enum activity is set. This function defines the bits. With constant
- * `bits`, only their tests remain. */
+/* Whether the request or the node is in one of the conditions that `bits` (enum activity) selects.
+ * With constant `bits`, the compiler removes the tests of all other conditions. */
 __attribute__((always_inline)) static inline bool
 admission_is_active(unsigned bits, const struct worker *worker, const struct connection *connection,
                     const struct request *request, const struct route *route) {

@@ -845,7 +845,7 @@ __attribute__((noinline)) static enum dispatch_outcome turn_away(struct worker *
     return DISPATCH_DONE;
 }
 
-/* What is known of a request before dispatch() begins. */
+/* The path that dispatch() takes. The first two are shortcuts that skip most admission checks. */
 enum way {
     WAY_DATA, /* admission_is_plain(), and it ends in one run */
     WAY_READ, /* admission_is_plain(), and it has RULE_READS_LONG */

@@ -14,9 +14,9 @@
 
 #include <stdio.h>
 
-/* All parked requests are retried after so many housekeeping periods. */
+/* All parked requests are retried after this many housekeeping periods. */
 #define RETRY_ALL_PERIODS (1000 / HOUSEKEEPING_PERIOD_MS)
-/* A wake-up counts as lost after so many firings of the timer. Unlike a clock, this count stands
+/* A wake-up counts as lost after this many firings of the timer. Unlike a clock, this count stands
  * still while the process does. */
 #define LOST_AFTER_CHECKS (2000 / PARKING_CHECK_MS)
 

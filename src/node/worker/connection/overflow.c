@@ -372,7 +372,8 @@ static void disconnect_slow(struct worker *worker) {
     }
 }
 
-/* Whether the connection, which is the worker's, is receiving a burst. */
+/* Whether the client may be disconnected for a burst of pushes: it receives them, and has much
+ * unsent output. Only the connection's own worker may call this. */
 static bool is_receiver(const struct connection *connection) {
     return is_subject(connection) && shared_pushes_has_run(connection) &&
            connection_output_bytes(connection) + reply_bytes(&connection->deferred) >=

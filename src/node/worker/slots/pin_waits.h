@@ -55,7 +55,8 @@ struct pin_waits {
     atomic_int_least64_t prepared_age_ms;
 };
 
-/* What a worker needs to renew the marks of its parked requests without retrying them. */
+/* The slots that a worker's parked requests wait for, so it can renew their marks without a
+ * retry. */
 struct pin_claims {
     struct buffer claims; /* an array of struct claim */
     int64_t due_us;       /* of the next renewal */

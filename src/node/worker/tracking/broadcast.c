@@ -10,7 +10,7 @@
 
 /* A flush needs up to this multiple of the collected bytes, for sorting and for the messages. */
 #define FLUSH_COPIES 4
-/* So many collected bytes are always allowed. */
+/* Changed keys up to this total size are collected without a check of the memory. */
 #define UNCHECKED_BYTES ((size_t)64 * 1024)
 
 /* A changed key. In tracking_home.changes, the key's bytes follow it, and key.bytes is not set. */

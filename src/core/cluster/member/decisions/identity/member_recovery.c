@@ -46,7 +46,7 @@ struct report_entry {
     uint64_t address;
 };
 
-/* What an old node concludes from a report. */
+/* An old node's assessment of a recovered cluster's report: a real recovery, or a drill. */
 struct verdict {
     size_t former;       /* reported members that the old topology lists; of these: */
     size_t missing;      /* are no longer in the old cluster */
