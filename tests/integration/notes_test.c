@@ -3,7 +3,7 @@
 #include "core/commands/note.h"
 #include "core/oplog/segments.h"
 #include "core/undo/log_time.h"
-#include "node/worker/notes.h"
+#include "node/worker/store/notes.h"
 #include "tests/integration/move_load.h"
 #include "tests/integration/redis.h"
 #include "tests/integration/replicas.h"

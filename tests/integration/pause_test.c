@@ -5,7 +5,7 @@
 #include "core/store/slot.h"
 #include "node/moves/migrate/migrate.h"
 #include "node/worker/slots/digesting.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 #include "tests/integration/replicas.h"
 
 #define ELEMENTS SERVER_SHARE(1000000)

@@ -1,7 +1,7 @@
 /* Clients at the TLS port, and the certificates of a server that runs. */
 #include "tests/integration/tls.h"
 
-#include "node/worker/connection/listeners.h"
+#include "node/worker/tick/listeners.h"
 #include "tests/integration/nodes.h"
 #include "tests/integration/process.h"
 #include "tests/integration/replicas.h"

@@ -1,7 +1,7 @@
 /* The server of a node in simulated clusters: a worker with its ticks, a log of numbered writes, a
  * replica that copies its primary's log and applies it late, a gate that acknowledges what enough
  * members hold. What the server does about its role, its lease and promotions is decided by the
- * production code: node/cluster/role_step.h, node/worker/lease.h,
+ * production code: node/cluster/role_step.h, node/worker/state/lease.h,
  * node/replication/following/replica_copy.h.
  *
  *   a tick: BEGUN --[requests run, which may take long]--> RAN --[a stop]--> STOPPED --[replies

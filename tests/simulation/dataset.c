@@ -4,7 +4,7 @@
 #include "base/memory.h"
 #include "core/commands/families.h"
 #include "core/store/image/digest.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/cutting.h"
 #include "tests/simulation/drill.h"
 

@@ -7,7 +7,7 @@
 #ifndef TARN_TESTS_SIMULATION_DATASET_H
 #define TARN_TESTS_SIMULATION_DATASET_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #define DATASET_ARGS_MAX 128
 

@@ -20,7 +20,7 @@
 #include "core/execute/conversion.h"
 #include "core/oplog/recovery.h"
 #include "core/snapshot/snapshot_store.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/loading.h"
 #include "node/worker/slots/removal.h"

@@ -191,7 +191,7 @@ struct command {
     unsigned (*find_features)(const struct span *args, uint32_t args_count);
     struct key_spec keys[COMMAND_KEY_SPECS_MAX];
     /* Index of the first argument that names an element of the first key's hash, set or sorted set;
-     * 0: none. It is fetched ahead (node/worker/look_ahead.h). */
+     * 0: none. It is fetched ahead (node/worker/running/look_ahead.h). */
     uint32_t element;
     void (*run)(struct call *call);           /* a data command */
     void (*session)(struct session *session); /* or a session command */

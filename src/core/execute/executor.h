@@ -22,7 +22,7 @@
 #define EXECUTOR_ERROR_CODE_BYTES_MAX 32
 
 /* Corrections turn a cluster node's counters into its share of what clients have done:
- * node/worker/client_counts.h. */
+ * node/worker/request/client_counts.h. */
 struct command_corrections {
     int64_t calls;
     int64_t duration_us;

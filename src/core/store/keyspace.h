@@ -29,7 +29,7 @@ struct keyspace {
     struct adaptive_clock adaptive_clock;
     uint8_t owners[SLOTS]; /* index of the store that owns the slot */
     /* With several stores, each change of a slot outside of a stop raises its version. Any thread
-     * may read it: node/worker/steps.h. */
+     * may read it: node/worker/admission/steps.h. */
     atomic_uint versions[SLOTS];
 };
 

@@ -3,7 +3,7 @@
  *   store -> database (made at first use; database.h) -> slot's table -> entries
  *
  * Invariants
- *  1. One thread at a time touches a store: node/worker/locks.h.
+ *  1. One thread at a time touches a store: node/worker/store/locks.h.
  *  2. A slot's table keeps its address while keys are only changed or removed. The tables of a
  *     database can move when a key or a slot is added to it, and when it is trimmed.
  *  3. A slot's earliest is never later than the earliest expiry in it, of a key or of an element of

@@ -1,5 +1,5 @@
 /* Wait mark: a waiting request's claim to a slot, in one word that workers share without a lock.
- * node/worker/slots/pin_waits.h has the rules.
+ * node/worker/admission/pin_waits.h has the rules.
  *
  *   BITS    MEANING
  *   16-63   the ticket: when the wait began, in microseconds; it wraps after 8.9 years of uptime

@@ -32,13 +32,13 @@
 #include "node/moves/moves.h"
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/gate.h"
-#include "node/worker/hot/read_leases.h"
-#include "node/worker/notes.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/slots/slot_load.h"
+#include "node/worker/state/read_leases.h"
+#include "node/worker/state/worker.h"
+#include "node/worker/store/notes.h"
 #include "node/worker/tracking/tracking.h"
-#include "node/worker/worker.h"
 
 #include <errno.h>
 #include <stdio.h>

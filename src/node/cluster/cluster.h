@@ -1,5 +1,5 @@
 /* Cluster: a node's seat in its cluster. It joins what clients ask for (CLUSTER ADDSLOTS ...), what
- * the group decides, and what the workers see of it (node/worker/cluster.h).
+ * the group decides, and what the workers see of it (node/worker/state/cluster.h).
  *
  *   worker                   the cluster's thread                      cluster_member.h
  *   cluster_run() ---------> plans under a stop of the workers,
@@ -38,8 +38,8 @@
 #include "node/cluster/restarts.h"
 #include "node/config/cluster_options.h"
 #include "node/config/data_folder.h"
-#include "node/worker/cluster.h"
-#include "node/worker/stop.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/state/stop.h"
 
 #include <stdatomic.h>
 
@@ -277,7 +277,7 @@ uint64_t cluster_slot_keys(const struct server *server, uint16_t slot);
 bool cluster_has_loaded(const struct cluster_seat *seat);
 /* Whether the node is a primary that may append to its WAL. Under a stop. */
 bool cluster_is_writer(const struct cluster_seat *seat);
-/* Writes a slots note if the map or the role has made one due (node/worker/notes.h). `before` has
+/* Writes a slots note if the map or the role has made one due (node/worker/store/notes.h). `before` has
  * the whole slots of the former map. Under a stop. */
 void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before);
 /* Deletes a replica's data once CLUSTER RESET has made the node a lone primary, as Redis does.

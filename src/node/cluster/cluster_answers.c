@@ -4,7 +4,7 @@
 #include "core/cluster/map/map_moves.h"
 #include "core/cluster/map/map_peers.h"
 #include "node/config/parts.h"
-#include "node/worker/admission.h"
+#include "node/worker/admission/admission.h"
 
 /* RESP2 and RESP3 for plain clients, then the same for those with TLS, which get other ports. */
 #define FORMS 4

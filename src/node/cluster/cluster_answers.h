@@ -5,7 +5,7 @@
 #define TARN_CLUSTER_CLUSTER_ANSWERS_H
 
 #include "node/cluster/cluster.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 enum cluster_answer_kind {
     CLUSTER_ANSWER_NODES,

@@ -15,7 +15,7 @@
 #include "node/cluster/move_commands.h"
 #include "node/config/parts.h"
 #include "node/transactions/open_transactions.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 
 #define IS_DISABLED "ERR This instance has cluster support disabled"
 

@@ -6,7 +6,7 @@
 #include "node/cluster/cluster_leftovers.h"
 #include "node/config/parts.h"
 #include "node/replication/following/replica.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 #include <string.h>
 

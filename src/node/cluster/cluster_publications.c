@@ -12,7 +12,7 @@
 #include "node/cluster/cluster.h"
 #include "node/config/parts.h"
 #include "node/worker/connection/transit.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #define TELL_MS 1000
 /* An empty queue keeps at most this capacity, which counts toward maxmemory. */

@@ -6,8 +6,8 @@
 #include "base/memory.h"
 #include "core/cluster/map/map_peers.h"
 #include "node/config/parts.h"
-#include "node/worker/blocking.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/running/blocking.h"
 #include "node/worker/session/transactions.h"
 
 /* How often a change of overrides is planned again after losing to a concurrent one. */

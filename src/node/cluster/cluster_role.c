@@ -20,10 +20,10 @@
 #include "node/snapshot/saving_rescue.h"
 #include "node/snapshot/write_pause.h"
 #include "node/worker/cold/cold_status.h"
-#include "node/worker/gate.h"
-#include "node/worker/hot/read_leases.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/node_capacity.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/read_leases.h"
+#include "node/worker/state/worker.h"
 
 #include <errno.h>
 

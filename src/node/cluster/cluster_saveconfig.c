@@ -4,8 +4,8 @@
 #include "base/io/write_check.h"
 #include "base/memory.h"
 #include "node/cluster/cluster_role.h"
-#include "node/worker/blocking.h"
-#include "node/worker/deadlines.h"
+#include "node/worker/running/blocking.h"
+#include "node/worker/state/deadlines.h"
 
 #include <errno.h>
 

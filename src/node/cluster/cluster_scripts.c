@@ -10,8 +10,8 @@
 #include "core/cluster/member/decisions/config/member_scripts.h"
 #include "core/cluster/raft/fields.h"
 #include "node/config/parts.h"
-#include "node/worker/script_evidence.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/script_evidence.h"
+#include "node/worker/request/session.h"
 
 #include <errno.h>
 #include <sys/uio.h>

@@ -1,4 +1,4 @@
-/* Connects the workers' evidence of unsafe scripts (node/worker/script_evidence.h) to the other
+/* Connects the workers' evidence of unsafe scripts (node/worker/request/script_evidence.h) to the other
  * nodes (core/cluster/member/decisions/config/member_scripts.h), to a file, and to CLUSTER
  * UNSAFE-SCRIPTS.
  *

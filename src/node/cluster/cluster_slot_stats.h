@@ -5,7 +5,7 @@
 #define TARN_CLUSTER_CLUSTER_SLOT_STATS_H
 
 #include "node/cluster/cluster.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 /* Under a stop of all workers. */
 void cluster_slot_stats_reply(struct session *session, const struct cluster_seat *seat);

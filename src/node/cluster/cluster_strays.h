@@ -21,7 +21,7 @@
 #define TARN_CLUSTER_CLUSTER_STRAYS_H
 
 #include "core/store/slot_set.h"
-#include "node/worker/stop.h"
+#include "node/worker/state/stop.h"
 
 #include <stdatomic.h>
 

@@ -10,7 +10,7 @@
 #ifndef TARN_CLUSTER_FACE_ANSWERS_H
 #define TARN_CLUSTER_FACE_ANSWERS_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 /* Writes the reply of ROLE. */
 void face_answers_role(struct session *session);

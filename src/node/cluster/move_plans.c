@@ -4,7 +4,7 @@
 #include "core/store/features.h"
 #include "node/cluster/cluster_plans.h"
 #include "node/cluster/move_commands.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 #define WRONG_COUNT "wrong number of arguments for 'cluster|migration' command"
 

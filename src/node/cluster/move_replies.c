@@ -4,7 +4,7 @@
 #include "node/cluster/move_commands.h"
 #include "node/config/parts.h"
 #include "node/moves/move_progress.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 #define SHARED_FIELDS 4
 

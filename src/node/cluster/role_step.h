@@ -9,7 +9,7 @@
  *  2. Writes are held (is_paused) from a stop on. They count as held once no reply to an earlier
  *     write waits, so that a client whose write was acknowledged finds it at the successor.
  *  3. A lease counts only in the role that it was given for, once that is reached.
- *  4. A lease that is given up is followed by one with another number (node/worker/lease.h).
+ *  4. A lease that is given up is followed by one with another number (node/worker/state/lease.h).
  *  5. Before writes are held, transactions over shards that have pins get ROLE_PINS_MS to end. The
  *     successor would finish such a transaction, but its client would never get the reply.
  *
@@ -19,7 +19,7 @@
 #define TARN_CLUSTER_ROLE_STEP_H
 
 #include "core/cluster/member/member.h"
-#include "node/worker/lease.h"
+#include "node/worker/state/lease.h"
 
 /* How long a request waits for a lease that has ended. */
 #define ROLE_PATIENCE_MS 250

@@ -9,7 +9,7 @@
 
 #include "core/cluster/map/sentinel_view.h"
 #include "node/cluster/cluster.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 /* Calls `look` with the view that the session's client gets. The seat's mutex is held meanwhile. */
 typedef void (*sentinel_look)(const struct sentinel_view *view, void *context);

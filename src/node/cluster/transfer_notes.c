@@ -1,8 +1,8 @@
 #include "node/cluster/transfer_notes.h"
 
 #include "base/hash/hash.h"
-#include "node/worker/cluster.h"
-#include "node/worker/notes.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/store/notes.h"
 
 /* Returns what the new topology does to a slot, or TRANSFER_STEPS if that needs no note. */
 static enum transfer_step step_of(const struct cluster *face, const struct map *map,

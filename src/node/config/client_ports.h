@@ -6,7 +6,7 @@
 #define TARN_CONFIG_CLIENT_PORTS_H
 
 #include "node/config/options.h"
-#include "node/worker/connection/listeners.h"
+#include "node/worker/tick/listeners.h"
 
 #define CLIENT_PORTS_COUNT 8
 

@@ -5,7 +5,7 @@
 #include "base/build_commit.h"
 #include "base/memory.h"
 #include "core/commands/redis_version.h"
-#include "node/worker/node.h"
+#include "node/worker/state/node.h"
 
 #define TEXT_COLUMNS 78
 #define HELP_NAME_COLUMNS 36

@@ -13,7 +13,7 @@
 #include "core/store/keyspace.h"
 #include "core/store/store_options.h"
 #include "node/config/cluster_options.h"
-#include "node/worker/worker_options.h"
+#include "node/worker/state/worker_options.h"
 
 #include <sys/types.h>
 

@@ -10,8 +10,8 @@
 #include "base/io/disk.h"
 #include "base/io/mutex.h"
 #include "node/config/options.h"
-#include "node/worker/node.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
+#include "node/worker/state/node.h"
 
 #include <stdatomic.h>
 

@@ -4,7 +4,7 @@
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/overdue.h"
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 
 /* Per worker. Sets of slots whose hashes collide share a queue. */
 #define QUEUES 1024

@@ -3,7 +3,7 @@
 #include "base/option.h"
 #include "core/forwarding/info_ledger.h"
 #include "node/forwarding/fanout_kinds.h"
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 

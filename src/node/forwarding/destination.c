@@ -4,9 +4,9 @@
 #include "core/commands/sort/sort_pattern.h"
 #include "node/forwarding/command_reach.h"
 #include "node/forwarding/fanout_kinds.h"
-#include "node/worker/databases.h"
-#include "node/worker/route.h"
-#include "node/worker/tracking/tracking_commands.h"
+#include "node/worker/admission/route.h"
+#include "node/worker/request/databases.h"
+#include "node/worker/session/tracking_commands.h"
 
 #define SPANS_NODES                                                                                \
     "ERR A command in this transaction must run on several nodes. Send it outside of MULTI"

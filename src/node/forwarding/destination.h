@@ -17,7 +17,7 @@
 #ifndef TARN_FORWARDING_DESTINATION_H
 #define TARN_FORWARDING_DESTINATION_H
 
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 
 struct fanout_kind;
 

@@ -7,8 +7,8 @@
 #include "node/forwarding/destination.h"
 #include "node/forwarding/fanout_kinds.h"
 #include "node/forwarding/forwarder.h"
-#include "node/worker/dispatch.h"
 #include "node/worker/pubsub/monitor.h"
+#include "node/worker/running/dispatch.h"
 #include "node/worker/session/slow_commands.h"
 
 static int64_t now_ms(void) {

@@ -7,8 +7,8 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
-#include "node/worker/cluster.h"
 #include "node/worker/session/wait_commands.h"
+#include "node/worker/state/cluster.h"
 
 /* The numbers of WAITAOF. WAIT and WAITSTANDBY have only the second one. */
 enum count { COUNT_LOCAL, COUNT_REPLICAS, COUNTS };

@@ -4,7 +4,7 @@
 #include "core/forwarding/info_saves.h"
 #include "node/forwarding/destination.h"
 #include "node/forwarding/forwarder.h"
-#include "node/worker/client_counts.h"
+#include "node/worker/request/client_counts.h"
 #include "node/worker/session/transactions.h"
 
 #define ABORTED "-EXECABORT Transaction discarded because of previous errors"

@@ -16,10 +16,10 @@
 #include "node/forwarding/window.h"
 #include "node/worker/access/startup_logins.h"
 #include "node/worker/connection/client_info.h"
-#include "node/worker/dispatch.h"
-#include "node/worker/gate.h"
-#include "node/worker/mail.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/pubsub/monitor.h"
+#include "node/worker/running/dispatch.h"
+#include "node/worker/running/mail.h"
 #include "node/worker/session/transactions.h"
 
 static struct request *next_request(const struct connection *connection) {

@@ -2,7 +2,7 @@
  *
  *   client -> front: forwarder -> inlet -> link -> outlet -> connection at the owner
  *
- * The worker calls these functions through node/worker/remote.h: one before each request, and three
+ * The worker calls these functions through node/worker/state/remote.h: one before each request, and three
  * stages of the tick. A worker that has never forwarded pays one comparison for each.
  *
  * Thread: the worker's, or a thread for which the worker stands still.
@@ -12,7 +12,7 @@
 
 #include "core/commands/keyspace/carriage.h"
 #include "core/forwarding/flight.h"
-#include "node/worker/admission.h"
+#include "node/worker/admission/admission.h"
 
 struct destination;
 struct forward_link;

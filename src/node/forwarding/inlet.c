@@ -8,8 +8,8 @@
 #include "node/forwarding/replica_reads.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
-#include "node/worker/overload.h"
 #include "node/worker/pubsub/returned_messages.h"
+#include "node/worker/state/overload.h"
 
 /* Room for putting flights together that a worker keeps. */
 #define REQUESTS_KEPT_BYTES ((size_t)256 * 1024)

@@ -2,8 +2,8 @@
 
 #include "node/forwarding/connectivity.h"
 #include "node/forwarding/outlet.h"
-#include "node/worker/blocking.h"
-#include "node/worker/housekeeping.h"
+#include "node/worker/running/blocking.h"
+#include "node/worker/tick/housekeeping.h"
 
 /* The cluster thread counts as hung after this many node timeouts. */
 #define BUS_STALL_TIMEOUTS 4

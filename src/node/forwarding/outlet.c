@@ -6,9 +6,9 @@
 #include "node/forwarding/forward_link.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/access/login.h"
-#include "node/worker/blocking.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
+#include "node/worker/running/blocking.h"
 
 #include <errno.h>
 #include <sys/uio.h>

@@ -11,13 +11,13 @@
 #include "node/forwarding/tunnel_words.h"
 #include "node/worker/access/login.h"
 #include "node/worker/connection/quorum_gate.h"
-#include "node/worker/deadlines.h"
-#include "node/worker/dispatch.h"
-#include "node/worker/mail.h"
-#include "node/worker/overload.h"
+#include "node/worker/running/dispatch.h"
+#include "node/worker/running/mail.h"
+#include "node/worker/running/waiter.h"
 #include "node/worker/session/client_commands.h"
 #include "node/worker/session/transactions.h"
-#include "node/worker/waiter.h"
+#include "node/worker/state/deadlines.h"
+#include "node/worker/state/overload.h"
 
 /* Requests take the short way only while nothing of the outlet's state concerns them. */
 static void follow_state(struct connection *connection) {

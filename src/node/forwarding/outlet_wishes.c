@@ -4,8 +4,8 @@
 #include "node/forwarding/tunnel_words.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
-#include "node/worker/tracking/trackers.h"
-#include "node/worker/tracking/tracking_commands.h"
+#include "node/worker/session/tracking_commands.h"
+#include "node/worker/state/trackers.h"
 
 /* Sends the front a push without arguments. */
 static void tell_front(struct connection *connection, const char *push) {

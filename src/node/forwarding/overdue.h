@@ -1,5 +1,5 @@
 /* Overdue requests: ends the wait of a forwarded request whose client has disconnected, whose
- * timeout has expired, or whose owner is no longer a primary. node/worker/connection/delays.h has
+ * timeout has expired, or whose owner is no longer a primary. node/worker/running/delays.h has
  * the rules for the first two cases.
  *
  * Only the owner knows whether a request in flight has run. The entry node has two remedies:

@@ -5,8 +5,8 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/overdue.h"
 #include "node/worker/connection/quorum_gate.h"
-#include "node/worker/hot/read_leases.h"
 #include "node/worker/session/transactions.h"
+#include "node/worker/state/read_leases.h"
 #include "node/worker/tracking/invalidation.h"
 
 /* Whether cluster-replica-reads is `lease` on this node. */

@@ -5,7 +5,7 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/tunnel_words.h"
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 
 /* Logs that a node lacks a change. */
 static void log_miss(const struct forward_link *link, const char *reason) {

@@ -18,7 +18,7 @@
 #define TARN_FORWARDING_WINDOW_H
 
 #include "core/forwarding/window_size.h"
-#include "node/worker/connection/connection.h"
+#include "node/worker/state/connection.h"
 
 /* The requests of one window, on the wire and in parsed form. */
 #define WINDOW_BYTES ((size_t)512 * 1024)

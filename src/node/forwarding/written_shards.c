@@ -4,7 +4,7 @@
 #include "node/forwarding/delegation.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 
 /* The entry of the shard with this id, or NULL. */
 static struct written_shard *find(const struct written_shards *written,

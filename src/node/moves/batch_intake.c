@@ -4,9 +4,9 @@
 #include "base/random.h"
 #include "core/commands/effect_codec.h"
 #include "node/moves/move_libraries.h"
-#include "node/worker/gate.h"
-#include "node/worker/hot/read_leases.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/move_payload.h"
+#include "node/worker/state/read_leases.h"
 
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /* Batch intake: the target's end of the payloads of one batch. The workers apply them
- * (node/worker/slots/move_work.h), and this tells when the shard keeps the result.
+ * (node/worker/running/move_work.h), and this tells when the shard keeps the result.
  *
  * The shard keeps the data when
  *  1. the log has the images on disk, whatever appendfsync says. The source drops its copy of old

@@ -1,8 +1,8 @@
 #include "node/moves/batch_pins.h"
 
 #include "core/store/pinned_slots.h"
-#include "node/worker/gate.h"
-#include "node/worker/stop.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/state/stop.h"
 
 /* The end of a pin wakes nobody, so the thread looks again after this time. */
 #define LOOK_MS 1

@@ -3,7 +3,7 @@
 #include "core/commands/effect_codec.h"
 #include "node/scripts/functions.h"
 #include "node/scripts/scripts.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/move_payload.h"
 
 struct transfer {

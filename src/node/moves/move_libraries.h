@@ -7,7 +7,7 @@
 #ifndef TARN_REPLICATOR_MOVE_LIBRARIES_H
 #define TARN_REPLICATOR_MOVE_LIBRARIES_H
 
-#include "node/worker/node.h"
+#include "node/worker/state/node.h"
 
 /* Appends a payload with all libraries (node/worker/slots/move_payload.h), and updates *version.
  * False, without a stop: *version is still that of the libraries. It is 0 for a node that had

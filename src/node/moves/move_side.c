@@ -3,8 +3,8 @@
 #include "base/io/clock.h"
 #include "base/io/tls/tls_transport.h"
 #include "base/logger.h"
-#include "node/worker/slots/slot_holds.h"
-#include "node/worker/stop.h"
+#include "node/worker/admission/slot_holds.h"
+#include "node/worker/state/stop.h"
 
 static void add_to_total(struct moves *moves, uint64_t *total, uint64_t more) {
     mutex_lock(&moves->mutex);

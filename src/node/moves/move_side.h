@@ -8,7 +8,7 @@
 #include "base/io/stream.h"
 #include "node/moves/move_progress.h"
 #include "node/moves/moves.h"
-#include "node/worker/slots/move_work.h"
+#include "node/worker/running/move_work.h"
 
 /* A step reads no more from one link, so that other links get their turn. */
 #define MOVE_SIDE_READ_BYTES_MAX ((size_t)1024 * 1024)

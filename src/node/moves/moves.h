@@ -17,7 +17,7 @@
 
 #include "core/cluster/map/map_change.h"
 #include "node/replication/replicator.h"
-#include "node/worker/connection/connection.h"
+#include "node/worker/state/connection.h"
 
 /* The word of REPLCONF with which a source begins a link: REPLCONF tarn-move MOVE-ID NONCE. The
  * target answers with its own nonce. */

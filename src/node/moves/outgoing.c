@@ -8,8 +8,8 @@
 #include "node/moves/move_dial.h"
 #include "node/moves/move_libraries.h"
 #include "node/replication/feeding/replica_links.h"
-#include "node/worker/hot/read_leases.h"
-#include "node/worker/stop.h"
+#include "node/worker/state/read_leases.h"
+#include "node/worker/state/stop.h"
 
 /* The step may add so many bytes to the link's output, once the socket has taken all before. */
 #define FILL_BYTES ((size_t)256 * 1024)

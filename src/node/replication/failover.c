@@ -8,8 +8,8 @@
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/write_pause.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/connection/maintenance.h"
-#include "node/worker/gate.h"
 
 #include <stdio.h>
 #include <string.h>

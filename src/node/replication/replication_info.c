@@ -7,7 +7,7 @@
 #include "node/replication/failover.h"
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/admission.h"
+#include "node/worker/admission/admission.h"
 #include "node/worker/slots/applying.h"
 
 #include <string.h>

@@ -6,9 +6,9 @@
 #include "core/store/payload/value_codec.h"
 #include "node/scripts/long_runs.h"
 #include "node/scripts/scripts.h"
-#include "node/worker/cluster.h"
-#include "node/worker/gate.h"
-#include "node/worker/notes.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/store/notes.h"
 
 /* A library's source is copied to the store and to the log. */
 #define SOURCE_COPIES 2

@@ -2,8 +2,8 @@
 
 #include "node/worker/access/login.h"
 #include "node/worker/cold/intake.h"
-#include "node/worker/crash_details.h"
-#include "node/worker/dispatch.h"
+#include "node/worker/running/crash_details.h"
+#include "node/worker/running/dispatch.h"
 
 #include <string.h>
 

@@ -1,8 +1,8 @@
 #include "node/scripts/isolation.h"
 
 #include "node/scripts/scripts.h"
-#include "node/worker/cluster.h"
-#include "node/worker/route.h"
+#include "node/worker/admission/route.h"
+#include "node/worker/state/cluster.h"
 
 /* ---- statistics ---- */
 

@@ -32,7 +32,7 @@
 #ifndef TARN_SCRIPTS_ISOLATION_H
 #define TARN_SCRIPTS_ISOLATION_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 struct script_run;
 

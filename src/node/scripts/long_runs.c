@@ -5,7 +5,7 @@
 #include "node/scripts/imported_scripts.h"
 #include "node/scripts/scripts.h"
 #include "node/transactions/participant.h"
-#include "node/worker/connection/busy.h"
+#include "node/worker/tick/busy.h"
 
 /* A shutdown spares shorter scripts, because clients are served until its end. */
 #define SHUTDOWN_RUN_US_MIN 500000

@@ -1,7 +1,7 @@
 /* Long runs: scripts that run for more than a moment, which SCRIPT KILL and FUNCTION KILL can end.
  *
  * After busy-reply-threshold the script is busy: it stops all other workers, and serves the clients
- * of all of them in between (node/worker/connection/busy.h). So each client gets the answers that
+ * of all of them in between (node/worker/tick/busy.h). So each client gets the answers that
  * Redis gives then, whichever worker it is connected to.
  *
  * A script that has written cannot be killed, except in a committed cross-shard transaction. A
@@ -13,7 +13,7 @@
 #ifndef TARN_SCRIPTS_LONG_RUNS_H
 #define TARN_SCRIPTS_LONG_RUNS_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 struct script_run;
 

@@ -11,8 +11,8 @@
 #include "node/scripts/lua_reply.h"
 #include "node/scripts/redis_table.h"
 #include "node/scripts/scripts.h"
-#include "node/worker/batch_memory.h"
-#include "node/worker/remote.h"
+#include "node/worker/connection/batch_memory.h"
+#include "node/worker/state/remote.h"
 
 #include <lauxlib.h>
 

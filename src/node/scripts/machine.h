@@ -11,7 +11,7 @@
 #include "node/scripts/functions.h"
 #include "node/scripts/isolation.h"
 #include "node/scripts/script.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 /* A machine has two LRU caches of compiled scripts. A script whose text the node has not seen
  * before goes into the small one, because it may contain its data and never run again. An evicted

@@ -11,9 +11,9 @@
 #include "node/scripts/lua_reply.h"
 #include "node/scripts/machine.h"
 #include "node/worker/access/permission.h"
-#include "node/worker/admission.h"
-#include "node/worker/batch_memory.h"
-#include "node/worker/dispatch.h"
+#include "node/worker/admission/admission.h"
+#include "node/worker/connection/batch_memory.h"
+#include "node/worker/running/dispatch.h"
 
 #include <lauxlib.h>
 #include <math.h>

@@ -1,10 +1,10 @@
 #include "node/scripts/scripts.h"
 
 #include "base/memory.h"
-#include "node/worker/admission.h"
-#include "node/worker/cluster.h"
+#include "node/worker/admission/admission.h"
 #include "node/worker/pubsub/monitor.h"
-#include "node/worker/script_evidence.h"
+#include "node/worker/request/script_evidence.h"
+#include "node/worker/state/cluster.h"
 
 struct scripts *scripts_new(void) {
     struct scripts *scripts = memory_alloc_zeroed(sizeof(*scripts));

@@ -7,13 +7,13 @@
 #include "node/server/commands/server_commands.h"
 #include "node/snapshot/saving.h"
 #include "node/undo/undo.h"
+#include "node/worker/connection/slow_log.h"
 #include "node/worker/hot/hot_commands.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
+#include "node/worker/request/session.h"
 #include "node/worker/session/client_commands.h"
 #include "node/worker/session/connection_commands.h"
-#include "node/worker/session/session.h"
-#include "node/worker/session/slow_log.h"
 #include "node/worker/session/wait_commands.h"
 
 const struct command *const server_command_families[] = {

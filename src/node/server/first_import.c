@@ -9,8 +9,8 @@
 #include "base/memory.h"
 #include "node/scripts/imported_scripts.h"
 #include "node/worker/cold/intake.h"
-#include "node/worker/stop.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/stop.h"
+#include "node/worker/state/worker.h"
 
 #include <errno.h>
 #include <stdio.h>

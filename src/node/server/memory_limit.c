@@ -6,7 +6,7 @@
 #include "base/memory.h"
 #include "base/paging.h"
 #include "base/protocol/info_fields.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #include <inttypes.h>
 #include <unistd.h>

@@ -18,7 +18,7 @@
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
 #include "node/worker/slots/compacting.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #include <errno.h>
 #include <unistd.h>

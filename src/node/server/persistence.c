@@ -23,7 +23,7 @@
 #include "node/snapshot/log_place.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/sync_marker.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/loading.h"
 #include "node/worker/slots/memory_warning.h"
 

@@ -46,14 +46,14 @@
 #include "node/worker/cold/cold_threads.h"
 #include "node/worker/connection/budgets.h"
 #include "node/worker/connection/client_ids.h"
-#include "node/worker/connection/listeners.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/hot/hot_tracking.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/slots/compacting.h"
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/memory_warning.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
+#include "node/worker/tick/listeners.h"
 
 #include <errno.h>
 #include <signal.h>

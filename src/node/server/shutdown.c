@@ -14,7 +14,7 @@
 #include "node/snapshot/saving.h"
 #include "node/snapshot/saving_files.h"
 #include "node/snapshot/write_pause.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/slot_notices.h"
 
 #include <inttypes.h>

@@ -10,7 +10,7 @@
 #include "core/store/payload/value_codec.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/digesting.h"

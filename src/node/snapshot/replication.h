@@ -18,7 +18,7 @@
 #include "core/replication/feed.h"
 #include "core/replication/follower.h"
 #include "core/replication/quorum.h"
-#include "node/worker/connection/client_links.h"
+#include "node/worker/state/client_links.h"
 
 /* Links to replicas at one time. */
 #define REPLICATION_LINKS_MAX QUORUM_MEMBERS_MAX

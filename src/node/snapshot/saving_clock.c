@@ -8,7 +8,7 @@
 #include "base/protocol/info_fields.h"
 #include "core/undo/time_candidates.h"
 #include "node/snapshot/saving_parts.h"
-#include "node/worker/notes.h"
+#include "node/worker/store/notes.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -33,9 +33,9 @@
 #include "node/snapshot/log_place.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/sync_marker.h"
-#include "node/worker/cluster.h"
-#include "node/worker/gate.h"
-#include "node/worker/notes.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/store/notes.h"
 
 #include <errno.h>
 #include <limits.h>

@@ -8,7 +8,7 @@
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/log_place.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/applying.h"
 
 #include <errno.h>

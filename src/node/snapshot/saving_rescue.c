@@ -10,7 +10,7 @@
 #include "base/protocol/info_fields.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving_parts.h"
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 #include "core/snapshot/snapshot_store.h"
 #include "node/snapshot/log_place.h"
 #include "node/snapshot/sync_marker.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/applying.h"
 
 #include <errno.h>

@@ -6,7 +6,7 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 
 #include <errno.h>
 

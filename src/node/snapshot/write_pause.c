@@ -1,7 +1,7 @@
 #include "node/snapshot/write_pause.h"
 
-#include "node/worker/gate.h"
-#include "node/worker/worker.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/state/worker.h"
 
 void write_pause_begin(struct write_pause *pause) {
     ASSERT(node_is_stopped(pause->node));

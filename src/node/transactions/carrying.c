@@ -5,7 +5,7 @@
 #include "node/transactions/narrowing.h"
 #include "node/transactions/scratch.h"
 #include "node/transactions/shard_clocks.h"
-#include "node/worker/tracking/trackers.h"
+#include "node/worker/state/trackers.h"
 
 #define NO_MEMORY "OOM there is not enough memory to copy the keys between shards"
 #define AFTER_SCRIPT                                                                               \

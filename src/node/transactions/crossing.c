@@ -14,9 +14,9 @@
 #include "node/transactions/carrying.h"
 #include "node/transactions/step_sending.h"
 #include "node/worker/access/permission.h"
-#include "node/worker/client_counts.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
+#include "node/worker/request/client_counts.h"
 #include "node/worker/session/slow_commands.h"
 #include "node/worker/session/transactions.h"
 

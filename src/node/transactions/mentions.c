@@ -1,7 +1,7 @@
 #include "node/transactions/mentions.h"
 
 #include "base/memory.h"
-#include "node/worker/databases.h"
+#include "node/worker/request/databases.h"
 
 #define CELLS_MIN 16
 

@@ -3,8 +3,8 @@
 #include "base/bytes.h"
 #include "base/io/clock.h"
 #include "core/transactions/promise.h"
-#include "node/worker/cluster.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
+#include "node/worker/state/cluster.h"
 
 /* A prepared part, or a decision. */
 struct open_transaction {

@@ -6,8 +6,8 @@
 #include "core/transactions/read_set.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/replica_reads.h"
-#include "node/worker/deadlines.h"
-#include "node/worker/dispatch.h"
+#include "node/worker/running/dispatch.h"
+#include "node/worker/state/deadlines.h"
 
 #define KEYS_AT_ONCE 64
 /* Validation fails if a store has more changes than this per slot during one round trip. */
@@ -256,7 +256,7 @@ void optimistic_reads_finish(struct connection *connection) {
         executor->environment.misses += counts->misses;
         executor->commands_processed += counts->is_call;
         executor->statistics[counts->command].calls += counts->is_call;
-        /* For the cluster, the entry node counts the call: node/worker/client_counts.h. */
+        /* For the cluster, the entry node counts the call: node/worker/request/client_counts.h. */
         executor->corrections.commands -= counts->is_call;
         executor->statistics[counts->command].corrections.calls -= counts->is_call;
         if (UNLIKELY(counts->error_bytes != 0) && counts->is_call) {

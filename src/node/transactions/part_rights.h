@@ -12,7 +12,7 @@
 #ifndef TARN_TRANSACTIONS_PART_RIGHTS_H
 #define TARN_TRANSACTIONS_PART_RIGHTS_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 struct part_rights {
     bool is_fixed;     /* otherwise the current rules of the tunnel's user apply */

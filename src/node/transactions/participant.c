@@ -10,10 +10,10 @@
 #include "node/forwarding/forward_link.h"
 #include "node/forwarding/outlet.h"
 #include "node/transactions/resolver.h"
-#include "node/worker/gate.h"
-#include "node/worker/hot/read_leases.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/running/waiter.h"
 #include "node/worker/session/transactions.h"
-#include "node/worker/waiter.h"
+#include "node/worker/state/read_leases.h"
 
 #include <stdio.h>
 

@@ -7,10 +7,10 @@
 #include "node/forwarding/outlet.h"
 #include "node/transactions/open_transactions.h"
 #include "node/transactions/participant.h"
-#include "node/worker/databases.h"
-#include "node/worker/notes.h"
 #include "node/worker/pubsub/monitor.h"
+#include "node/worker/request/databases.h"
 #include "node/worker/session/transactions.h"
+#include "node/worker/store/notes.h"
 
 _Static_assert(MAP_ID_BYTES == PROMISE_SHARD_BYTES, "records name shards by their ids");
 _Static_assert(MAP_ID_BYTES == STEP_GROUP_BYTES, "a tenure names a group by its id");

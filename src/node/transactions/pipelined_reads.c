@@ -9,8 +9,8 @@
 #include "node/transactions/optimistic_reads.h"
 #include "node/transactions/plan.h"
 #include "node/transactions/stretch_plan.h"
-#include "node/worker/dispatch.h"
 #include "node/worker/pubsub/monitor.h"
+#include "node/worker/running/dispatch.h"
 
 struct pipelined_reads {
     struct remote_operation operation;

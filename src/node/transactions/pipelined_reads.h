@@ -9,7 +9,7 @@
 #ifndef TARN_TRANSACTIONS_PIPELINED_READS_H
 #define TARN_TRANSACTIONS_PIPELINED_READS_H
 
-#include "node/worker/connection/connection.h"
+#include "node/worker/state/connection.h"
 
 /* Begins a stretch with the connection's next request, or returns false. In both cases, requests
  * and their arguments may move: node/forwarding/window.h. */

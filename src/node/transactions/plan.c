@@ -2,10 +2,10 @@
 
 #include "base/memory.h"
 #include "node/forwarding/inlet.h"
-#include "node/worker/client_counts.h"
-#include "node/worker/databases.h"
-#include "node/worker/route.h"
-#include "node/worker/script_evidence.h"
+#include "node/worker/admission/route.h"
+#include "node/worker/request/client_counts.h"
+#include "node/worker/request/databases.h"
+#include "node/worker/request/script_evidence.h"
 
 #define SCRIPT_CROSSES_SHARDS                                                                      \
     "CROSSSLOT The keys of the script belong to different shards. Give them a common hash tag, "   \

@@ -8,7 +8,7 @@
 #include "node/forwarding/replica_reads.h"
 #include "node/forwarding/window.h"
 #include "node/transactions/plan.h"
-#include "node/worker/dispatch.h"
+#include "node/worker/running/dispatch.h"
 #include "node/worker/session/slow_commands.h"
 
 /* Delivered replies are freed in portions of at least this size. */

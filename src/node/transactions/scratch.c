@@ -6,8 +6,8 @@
 #include "core/commands/keyspace/carriage.h"
 #include "node/forwarding/forwarding.h"
 #include "node/worker/access/permission.h"
-#include "node/worker/crash_details.h"
-#include "node/worker/feature_admission.h"
+#include "node/worker/admission/feature_admission.h"
+#include "node/worker/running/crash_details.h"
 
 #define SCRATCH_IDLE_MS 1000
 /* A scratch that has held more is not reused. The memory that an emptied store keeps would count

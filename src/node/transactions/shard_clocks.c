@@ -3,7 +3,7 @@
 #include "base/numbers.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/value.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Returns the clock of the key's shard. */
 static struct shard_clock *clock_of(const struct carrying *carrying, struct scratch_key key) {

@@ -6,7 +6,7 @@
 #include "core/access/permit.h"
 #include "node/undo/undo_status.h"
 #include "node/undo/undo_transfer.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 
 /* Arguments begin behind the subcommand. */
 #define FIRST_ARGUMENT 2

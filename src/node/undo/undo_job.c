@@ -5,8 +5,8 @@
 #include "base/memory.h"
 #include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_moves.h"
-#include "node/worker/cluster.h"
-#include "node/worker/notes.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/store/notes.h"
 
 #include <stdarg.h>
 

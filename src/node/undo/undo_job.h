@@ -43,7 +43,7 @@ struct undo_job {
     struct slot_set owned;
     struct database_set sharded; /* the sharded databases; unused without a cluster */
     bool has_whole_databases;    /* they may have had keys at some time */
-    struct slot_set whole;       /* node/worker/notes.h */
+    struct slot_set whole;       /* node/worker/store/notes.h */
     uint64_t log_end;
     uint64_t demotions;
     bool compresses;

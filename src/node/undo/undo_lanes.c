@@ -6,17 +6,17 @@
 #include "core/store/cold/cold_codec.h"
 #include "core/store/cold/cold_sweep.h"
 #include "core/store/compression/compression_sweep.h"
-#include "node/worker/admission.h"
-#include "node/worker/cluster.h"
+#include "node/worker/admission/admission.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
-#include "node/worker/gate.h"
-#include "node/worker/notes.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/slots/store_task.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/store/notes.h"
 
 /* Lanes that wait try again after this time. */
 #define RETRY_US 2000

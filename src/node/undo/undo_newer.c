@@ -3,9 +3,9 @@
 #include "base/memory.h"
 #include "core/undo/later_writes.h"
 #include "node/undo/undo_transfer.h"
-#include "node/worker/gate.h"
-#include "node/worker/notes.h"
-#include "node/worker/stop.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/state/stop.h"
+#include "node/worker/store/notes.h"
 
 struct undo_newer {
     struct undo_job *job;

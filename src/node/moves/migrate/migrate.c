@@ -6,7 +6,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/store/spread_keys.h"
-#include "node/worker/slots/pin_waits.h"
+#include "node/worker/admission/pin_waits.h"
 
 #include <string.h>
 

@@ -48,9 +48,9 @@
 #include "base/io/thread.h"
 #include "core/store/cold/cold_record.h"
 #include "node/moves/migrate/migrate_target.h"
-#include "node/worker/blocking.h"
+#include "node/worker/running/blocking.h"
 #include "node/worker/slots/key_holds.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

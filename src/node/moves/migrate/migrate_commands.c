@@ -4,8 +4,8 @@
 #include "core/commands/value_needs.h"
 #include "node/config/parts.h"
 #include "node/moves/migrate/migrate.h"
-#include "node/worker/cluster.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/state/cluster.h"
 
 #include <stdio.h>
 

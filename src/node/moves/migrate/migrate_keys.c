@@ -10,9 +10,9 @@
 #include "core/store/payload/rdb_form.h"
 #include "core/store/payload/value_codec.h"
 #include "node/moves/migrate/migrate.h"
-#include "node/worker/admission.h"
-#include "node/worker/cluster.h"
-#include "node/worker/gate.h"
+#include "node/worker/admission/admission.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/state/cluster.h"
 
 /* ---- one key ---- */
 

@@ -11,7 +11,7 @@
 #include "node/snapshot/replication.h"
 #include "node/worker/cold/cold_status.h"
 #include "node/worker/slots/digesting.h"
-#include "node/worker/stop.h"
+#include "node/worker/state/stop.h"
 
 #include <inttypes.h>
 

@@ -7,7 +7,7 @@
 #define TARN_REPLICATOR_CHANGED_SLOTS_H
 
 #include "core/store/slot_set.h"
-#include "node/worker/node.h"
+#include "node/worker/state/node.h"
 
 /* Adds slots that have changed since that position. False: that is not known any more, any slot may
  * have. A node that is a replica itself applies what it has received before, so that changes which

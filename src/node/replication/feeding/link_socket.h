@@ -18,7 +18,7 @@
 #include "base/list.h"
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/connection/connection.h"
+#include "node/worker/state/connection.h"
 
 /* A connection of a client that has become a replica, on its way from its worker to the replicator.
  * The first member of the struct of a kind of links, which has what the replica asked for. */

@@ -8,9 +8,9 @@
 #include "core/store/slot_memory.h"
 #include "node/replication/feeding/replica_links.h"
 #include "node/replication/feeding/value_step.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/key_holds.h"
-#include "node/worker/stop.h"
+#include "node/worker/state/stop.h"
 
 struct healed_key {
     struct key_hold hold; /* hold.key is in the rows */

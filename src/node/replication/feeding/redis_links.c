@@ -8,7 +8,7 @@
 #include "node/replication/feeding/replica_links.h"
 #include "node/snapshot/redis_files.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #include <inttypes.h>
 

@@ -17,7 +17,7 @@
 
 #include "core/replication/redis_feed.h"
 #include "node/replication/replicator.h"
-#include "node/worker/connection/connection.h"
+#include "node/worker/state/connection.h"
 
 struct redis_links;
 struct replication_link;

@@ -15,9 +15,9 @@
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
 #include "node/worker/cold/cold_status.h"
-#include "node/worker/hot/read_leases.h"
 #include "node/worker/slots/applying.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/read_leases.h"
+#include "node/worker/state/worker.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -20,7 +20,7 @@
 #include "node/replication/feeding/feeding_step.h"
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/connection/connection.h"
+#include "node/worker/state/connection.h"
 
 /* One filling, and what a link reads or sends in one iteration. */
 #define LINK_FILL_BYTES ((size_t)256 * 1024)

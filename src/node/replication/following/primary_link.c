@@ -9,8 +9,8 @@
 #include "node/replication/following/redis_primary.h"
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/hot/read_leases.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/state/read_leases.h"
 
 #include <errno.h>
 #include <stdarg.h>

@@ -13,10 +13,10 @@
 #include "node/snapshot/sync_marker.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/replay_fetch.h"
-#include "node/worker/gate.h"
-#include "node/worker/notes.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/store/notes.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -10,11 +10,11 @@
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
 #include "node/snapshot/write_pause.h"
-#include "node/worker/blocking.h"
-#include "node/worker/cluster.h"
-#include "node/worker/connection/redirection.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/running/blocking.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/state/redirection.h"
 
 #include <stdio.h>
 

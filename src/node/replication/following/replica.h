@@ -33,8 +33,8 @@
 #include "node/replication/following/replica_copy.h"
 #include "node/replication/following/replica_heal.h"
 #include "node/snapshot/saving_change.h"
-#include "node/worker/connection/client_links.h"
-#include "node/worker/stop.h"
+#include "node/worker/state/client_links.h"
+#include "node/worker/state/stop.h"
 
 #define REPLICA_HOST_BYTES 256
 #define REPLICA_REASON_BYTES 512

@@ -8,7 +8,7 @@
 #include "node/replication/feeding/value_step.h"
 #include "node/replication/following/primary_link.h"
 #include "node/worker/slots/applying.h"
-#include "node/worker/stop.h"
+#include "node/worker/state/stop.h"
 
 void replica_fetch_begin(struct replica_fetch *fetch, const struct message_fetch *asked) {
     fetch->is_on = true;

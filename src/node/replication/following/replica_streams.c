@@ -8,8 +8,8 @@
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving_files.h"
 #include "node/worker/cold/cold_status.h"
-#include "node/worker/hot/read_leases.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/state/read_leases.h"
 
 /* ---- the stream ---- */
 

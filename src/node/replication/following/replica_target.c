@@ -8,8 +8,8 @@
 
 #include "base/logger.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/node.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/state/node.h"
 
 static struct node *node_of(void *context) {
     return &((struct replica *)context)->server->node;

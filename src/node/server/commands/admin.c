@@ -6,7 +6,7 @@
 #include "node/scripts/long_runs.h"
 #include "node/server/commands/server_commands.h"
 #include "node/server/shutdown.h"
-#include "node/worker/blocking.h"
+#include "node/worker/running/blocking.h"
 #include "node/worker/session/modules.h"
 
 /* As in Redis since 7.2, time stands still within EXEC and within a script: all that runs there

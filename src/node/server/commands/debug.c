@@ -13,8 +13,8 @@
 #include "core/store/value.h"
 #include "node/moves/moves.h"
 #include "node/server/commands/server_commands.h"
-#include "node/worker/long_reads.h"
-#include "node/worker/notes.h"
+#include "node/worker/running/long_reads.h"
+#include "node/worker/store/notes.h"
 
 #include <errno.h>
 #include <math.h>

@@ -3,8 +3,8 @@
 #include "node/server/info/info.h"
 #include "node/server/info/memory_figures.h"
 #include "node/server/info/memory_reports.h"
-#include "node/worker/blocking.h"
 #include "node/worker/cold/cold_status.h"
+#include "node/worker/running/blocking.h"
 #include "node/worker/slots/compacting.h"
 
 #include <math.h>

@@ -6,7 +6,7 @@
 #define TARN_SERVER_SERVER_COMMANDS_H
 
 #include "node/server/server.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 extern const struct command acl_commands[];     /* ACL */
 extern const struct command config_commands[];  /* CONFIG */

@@ -6,8 +6,8 @@
 #include "base/units.h"
 #include "core/access/user.h"
 #include "node/server/info/moving_rate.h"
-#include "node/worker/connection/connection.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/connection.h"
+#include "node/worker/state/worker.h"
 
 #include <stdlib.h>
 
@@ -99,7 +99,7 @@ static void copy_text(char field[CLIENT_GROUP_TEXT_BYTES], const char *text) {
 
 /* While a connection is away, another worker uses its buffers and its last command. Its names and
  * its user can still be read, because the commands that change them run at home or under a stop
- * (node/worker/route.h). Tunnels are the exception, and are skipped. */
+ * (node/worker/admission/route.h). Tunnels are the exception, and are skipped. */
 void client_groups_add_connection(struct client_groups *groups,
                                   const struct connection *connection) {
     if (connection->face == FACE_TUNNEL) {

@@ -2,7 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/units.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 static void rate_add(struct figures_rate *rate, uint64_t count, int64_t elapsed_us) {
     uint64_t more = count < rate->last_count ? 0 : count - rate->last_count; /* reset meanwhile */

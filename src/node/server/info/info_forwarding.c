@@ -2,7 +2,7 @@
  * standalone port, and what it runs for their clients. */
 #include "node/server/info/info.h"
 
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 
 #include <ctype.h>
 #include <inttypes.h>

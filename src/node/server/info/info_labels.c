@@ -6,7 +6,7 @@
 #include "node/server/page/page_letters.h"
 #include "node/server/page/page_names.h"
 #include "node/server/web/web.h"
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 
 /* The web UI's letters can be one survey old, so a copy follows the current topology. A node
  * without the web UI remembers no letters, and reports those that a new web UI would choose. */

@@ -10,7 +10,7 @@
 #include "node/snapshot/saving_clock.h"
 #include "node/snapshot/saving_files.h"
 #include "node/snapshot/saving_rescue.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 static const char *status_text(bool has_failed) {
     return has_failed ? "err" : "ok";

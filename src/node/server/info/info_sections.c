@@ -18,9 +18,9 @@
 #include "node/server/info/memory_figures.h"
 #include "node/server/memory_limit.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/hot/read_leases.h"
-#include "node/worker/script_evidence.h"
+#include "node/worker/request/script_evidence.h"
 #include "node/worker/slots/compacting.h"
+#include "node/worker/state/read_leases.h"
 
 #include <stdio.h>
 #include <stdlib.h>

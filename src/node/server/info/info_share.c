@@ -1,6 +1,6 @@
 /* The lines that a node adds to INFO when an entry node asks for its share of the cluster's
  * statistics. The entry node adds each one to the field of the same name, which removes internal
- * traffic from the totals: node/worker/client_counts.h. */
+ * traffic from the totals: node/worker/request/client_counts.h. */
 #include "core/forwarding/info_merge.h"
 #include "node/server/info/info.h"
 

@@ -4,7 +4,7 @@
 #include "node/server/info/tally.h"
 #include "node/server/server.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #include <unistd.h>
 

@@ -5,8 +5,8 @@
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/access/permit.h"
-#include "node/worker/cluster.h"
 #include "node/worker/hot/hot_keys.h"
+#include "node/worker/state/cluster.h"
 
 #include <stdlib.h>
 

@@ -16,7 +16,7 @@
 #include "node/server/info/client_groups.h"
 #include "node/server/info/figures.h"
 #include "node/worker/pubsub/pubsub.h"
-#include "node/worker/tracking/trackers.h"
+#include "node/worker/state/trackers.h"
 
 /* Tables of slots and connections that one step looks at. */
 #define TALLY_STEP_TABLES_MAX 2048

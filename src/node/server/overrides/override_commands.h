@@ -10,7 +10,7 @@
 #ifndef TARN_SERVER_OVERRIDE_COMMANDS_H
 #define TARN_SERVER_OVERRIDE_COMMANDS_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 /* Implements node.plan_overrides. */
 struct blocked *override_commands_plan(struct worker *worker, struct connection *connection,

@@ -14,7 +14,7 @@
 
 #include "core/access/users.h"
 #include "node/config/config.h"
-#include "node/worker/notes.h"
+#include "node/worker/store/notes.h"
 
 #define PAGE_CHANGES_MAX 20            /* of each kind */
 #define PAGE_CHANGE_WORD_BYTES_MAX 100 /* a longer name or value is truncated */

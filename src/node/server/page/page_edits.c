@@ -7,7 +7,7 @@
 #include "node/config/parts.h"
 #include "node/server/overrides/user_overrides.h"
 #include "node/server/page/json.h"
-#include "node/worker/stop.h"
+#include "node/worker/state/stop.h"
 
 /* The main thread waits this long for the files' metadata, because it must also handle signals. */
 #define STAMPS_WAIT_MS 100

@@ -7,7 +7,7 @@
 #include "core/cluster/map/map_sites.h"
 #include "node/config/parts.h"
 #include "node/server/page/json.h"
-#include "node/worker/script_evidence.h"
+#include "node/worker/request/script_evidence.h"
 
 static void write_id(struct buffer *out, const char *name, const unsigned char id[MAP_ID_BYTES]) {
     char text[MAP_ID_TEXT_BYTES];

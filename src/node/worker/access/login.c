@@ -4,7 +4,7 @@
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/access/startup_logins.h"
 #include "node/worker/pubsub/pubsub.h"
-#include "node/worker/tracking/trackers.h"
+#include "node/worker/state/trackers.h"
 
 static void set_user(struct connection *connection, const struct user *user) {
     if (connection->user != user) {

@@ -11,7 +11,7 @@
 #ifndef TARN_WORKER_LOGIN_H
 #define TARN_WORKER_LOGIN_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 /* Makes the connection the default user's. It is logged in if that user needs no password. */
 void login_reset(struct connection *connection);

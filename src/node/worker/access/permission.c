@@ -1,9 +1,9 @@
 #include "node/worker/access/permission.h"
 
 #include "core/commands/keyspace/carriage.h"
-#include "node/worker/databases.h"
-#include "node/worker/route.h"
-#include "node/worker/waiter.h"
+#include "node/worker/admission/route.h"
+#include "node/worker/request/databases.h"
+#include "node/worker/running/waiter.h"
 
 #define CHANGED_SINCE_QUEUED                                                                       \
     "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC "   \

@@ -7,7 +7,7 @@
 #ifndef TARN_WORKER_PERMISSION_H
 #define TARN_WORKER_PERMISSION_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 struct waiter;
 

@@ -2,8 +2,8 @@
 
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
-#include "node/worker/cluster.h"
 #include "node/worker/pubsub/pubsub.h"
+#include "node/worker/state/cluster.h"
 
 #include <openssl/crypto.h>
 

@@ -14,7 +14,7 @@
 #ifndef TARN_WORKER_SENTINEL_FACE_H
 #define TARN_WORKER_SENTINEL_FACE_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 /* Limits of a client that may not have logged in. */
 #define SENTINEL_SUBSCRIPTIONS_MAX 64

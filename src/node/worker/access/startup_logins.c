@@ -3,7 +3,7 @@
 #include "base/io/tls/tls_transport.h"
 #include "node/worker/access/certificate_login.h"
 #include "node/worker/access/login.h"
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 
 /* Whether a member answers the command without waiting for the leader. Such a reply does not depend
  * on overrides, or on forwarding. */

@@ -15,8 +15,8 @@
 #ifndef TARN_WORKER_STARTUP_LOGINS_H
 #define TARN_WORKER_STARTUP_LOGINS_H
 
-#include "node/worker/connection/connection.h"
-#include "node/worker/node.h"
+#include "node/worker/state/connection.h"
+#include "node/worker/state/node.h"
 
 #define STARTUP_LOGINS_ERROR                                                                       \
     "LOADING This node is waiting to join its cluster, and does not have the cluster's users yet"

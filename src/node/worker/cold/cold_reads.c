@@ -4,7 +4,7 @@
 #include "base/io/disk_watch.h"
 #include "base/io/read_queue.h"
 #include "base/logger.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #include <errno.h>
 #include <semaphore.h>

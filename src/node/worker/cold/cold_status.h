@@ -5,7 +5,7 @@
 #ifndef TARN_WORKER_COLD_STATUS_H
 #define TARN_WORKER_COLD_STATUS_H
 
-#include "node/worker/node.h"
+#include "node/worker/state/node.h"
 
 /* maxmemory-policy applies in every status but COLD_STATUS_OK. */
 enum cold_status {

@@ -3,7 +3,7 @@
 #include "base/headroom.h"
 #include "core/commands/value_needs.h"
 #include "core/store/compression/compression.h"
-#include "node/worker/admission.h"
+#include "node/worker/admission/admission.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/transit.h"
 

@@ -3,12 +3,12 @@
 #include "base/headroom.h"
 #include "core/commands/value_needs.h"
 #include "core/store/cold/cold_space.h"
-#include "node/worker/cluster.h"
 #include "node/worker/cold/cold_reads.h"
-#include "node/worker/databases.h"
-#include "node/worker/gate.h"
-#include "node/worker/mail.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/request/databases.h"
+#include "node/worker/running/mail.h"
 #include "node/worker/slots/removal.h"
+#include "node/worker/state/cluster.h"
 
 /* The cold values of one list of requests. */
 struct fetch {

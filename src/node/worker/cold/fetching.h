@@ -14,7 +14,7 @@
 #ifndef TARN_WORKER_FETCHING_H
 #define TARN_WORKER_FETCHING_H
 
-#include "node/worker/dispatch.h"
+#include "node/worker/running/dispatch.h"
 
 /* A request fetches no further value once it has so many bytes. */
 #define FETCHING_REQUEST_BYTES ((size_t)64 * 1024 * 1024)

@@ -9,7 +9,7 @@
 #define TARN_WORKER_INTAKE_H
 
 #include "core/commands/effect_codec.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Whether the values of an image should go straight to disk (core/store/cold/cold_arrivals.h). */
 bool intake_goes_to_disk(const struct node *node);

@@ -5,7 +5,7 @@
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/shared_pushes.h"
-#include "node/worker/tracking/trackers.h"
+#include "node/worker/state/trackers.h"
 
 #define STEPS_PER_LIMIT 4
 /* Keeps the cost of measuring many connections small against the work that allocated the bytes. */

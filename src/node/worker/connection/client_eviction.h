@@ -13,7 +13,7 @@
 #ifndef TARN_WORKER_CLIENT_EVICTION_H
 #define TARN_WORKER_CLIENT_EVICTION_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Connections that one worker evicts in one period. */
 #define CLIENT_EVICTIONS_MAX 128

@@ -6,7 +6,7 @@
 #ifndef TARN_WORKER_CLIENT_IDS_H
 #define TARN_WORKER_CLIENT_IDS_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 /* Draws the base of a cluster node. Call this before the workers start. */
 void client_ids_randomize(struct node *node);

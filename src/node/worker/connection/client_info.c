@@ -4,11 +4,11 @@
 #include "base/logger_style.h"
 #include "base/memory.h"
 #include "core/cluster/map/map_sites.h"
-#include "node/worker/blocking.h"
-#include "node/worker/cluster.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/pubsub/pubsub.h"
-#include "node/worker/tracking/trackers.h"
+#include "node/worker/running/blocking.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/state/trackers.h"
 
 void client_info_flags(const struct connection *connection, bool has_lost,
                        char text[CLIENT_FLAGS_BYTES]) {

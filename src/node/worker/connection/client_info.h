@@ -12,8 +12,8 @@
 
 #include "base/buffer.h"
 #include "base/logger.h"
-#include "node/worker/connection/client_links.h"
-#include "node/worker/connection/connection.h"
+#include "node/worker/state/client_links.h"
+#include "node/worker/state/connection.h"
 
 /* Appends "id=1 addr=... tot-cmds=7", the fields of waits.h and a newline: a line of CLIENT LIST.
  * has_lost: a key that it watches has changed; who does not know says false. */

@@ -5,15 +5,15 @@
 #include "base/memory.h"
 #include "base/paging.h"
 #include "base/protocol/http.h"
-#include "node/worker/blocking.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/link_candidate.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
-#include "node/worker/look_ahead.h"
+#include "node/worker/running/blocking.h"
+#include "node/worker/running/look_ahead.h"
 #include "node/worker/slots/long_restore.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Reads of a disconnected client that are skipped for one batch of requests. */
 #define SKIPPED_READS_MAX (8 * REQUESTS_MAX)

@@ -10,9 +10,9 @@
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
-#include "node/worker/overload.h"
 #include "node/worker/pubsub/pubsub.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/overload.h"
+#include "node/worker/state/worker.h"
 
 #include <sys/uio.h>
 

@@ -15,7 +15,7 @@
 #ifndef TARN_WORKER_LARGE_REPLIES_H
 #define TARN_WORKER_LARGE_REPLIES_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Begins the wait for the command's reply, which has at least OVERFLOW_CLIENT_BYTES_MIN. Does
  * nothing if the reply only refers to stored values. */

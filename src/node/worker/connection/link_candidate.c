@@ -5,7 +5,7 @@
 #include "base/memory.h"
 #include "node/dial/node_greeting.h"
 #include "node/worker/access/login.h"
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 
 #define CHECK_MS 20
 /* Deadlines for the first request, and for the whole greeting. */

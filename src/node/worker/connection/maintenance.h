@@ -19,7 +19,7 @@
 #ifndef TARN_WORKER_MAINTENANCE_H
 #define TARN_WORKER_MAINTENANCE_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* A client that has not read so much output gets no more pushes but the end of what has begun. */
 #define MAINTENANCE_BACKLOG_BYTES_MAX ((size_t)256 * 1024)

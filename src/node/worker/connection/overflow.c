@@ -3,8 +3,8 @@
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
-#include "node/worker/deadlines.h"
 #include "node/worker/slots/removal.h"
+#include "node/worker/state/deadlines.h"
 
 /* Replaces OVERFLOW_STALL_MS while clients stall one after another. Each of them would otherwise
  * delay the next large reply that long (large_replies.h). */

@@ -29,7 +29,7 @@
 #ifndef TARN_WORKER_OVERFLOW_H
 #define TARN_WORKER_OVERFLOW_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* The allowance is this fraction of maxmemory or of the data, plus a constant. */
 #define OVERFLOW_ALLOWANCE_PART 20

@@ -3,12 +3,12 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/units.h"
-#include "node/worker/cluster.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/connection/shared_pushes.h"
-#include "node/worker/deadlines.h"
-#include "node/worker/gate.h"
-#include "node/worker/hot/read_leases.h"
 #include "node/worker/pubsub/monitor.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/state/deadlines.h"
+#include "node/worker/state/read_leases.h"
 #include "node/worker/tracking/freshness.h"
 
 #include <errno.h>

@@ -38,7 +38,7 @@
 #ifndef TARN_WORKER_QUORUM_GATE_H
 #define TARN_WORKER_QUORUM_GATE_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #define QUORUM_GATE_REPLIES_MAX 65536
 /* Another replica's lease can hold the watermark up, so this is several leases long. */

@@ -2,8 +2,8 @@
 
 #include "node/worker/cold/compressing.h"
 #include "node/worker/connection/quorum_gate.h"
-#include "node/worker/long_reads.h"
 #include "node/worker/pubsub/notices.h"
+#include "node/worker/running/long_reads.h"
 
 /* A reply is collected, kept for merging and copied to the output, in buffers with spare room. */
 #define COPIES_MAX 4

@@ -13,7 +13,7 @@
 #ifndef TARN_WORKER_TRANSIT_H
 #define TARN_WORKER_TRANSIT_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Smaller buffers count like those of any client. */
 #define TRANSIT_BYTES_MIN ((size_t)64 * 1024)

@@ -2,8 +2,8 @@
 
 #include "base/units.h"
 #include "node/worker/connection/quorum_gate.h"
-#include "node/worker/session/session.h"
-#include "node/worker/worker.h"
+#include "node/worker/request/session.h"
+#include "node/worker/state/worker.h"
 
 #include <stdio.h>
 

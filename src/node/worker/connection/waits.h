@@ -17,7 +17,7 @@
 
 #include "base/buffer.h"
 #include "core/execute/wait_causes.h"
-#include "node/worker/parking.h"
+#include "node/worker/state/parking.h"
 
 #include <stdint.h>
 

@@ -1,8 +1,8 @@
 #include "node/worker/hot/hot_commands.h"
 
-#include "node/worker/cluster.h"
 #include "node/worker/hot/hot_tracking.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
+#include "node/worker/state/cluster.h"
 
 #include <math.h>
 

@@ -4,7 +4,7 @@
 #include "base/memory.h"
 #include "core/access/permit.h"
 #include "node/worker/hot/hot_tracking.h"
-#include "node/worker/housekeeping.h"
+#include "node/worker/tick/housekeeping.h"
 
 #include <math.h>
 

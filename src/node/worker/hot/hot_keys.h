@@ -18,7 +18,7 @@
 
 #include "base/structures/top_keys.h"
 #include "core/store/usage/pattern_traffic.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #define HOT_KEYS_SAMPLES_PER_GAP 32
 #define HOT_KEYS_GAP_MAX 1024

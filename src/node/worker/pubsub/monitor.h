@@ -8,7 +8,7 @@
 #ifndef TARN_WORKER_MONITOR_H
 #define TARN_WORKER_MONITOR_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 /* A command has run on `worker`: tells the monitors of all workers. `redacted` has the bits of
  * arguments that are not shown; its last bit stands for all behind, too. */

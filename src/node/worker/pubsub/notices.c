@@ -4,14 +4,14 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/shared_pushes.h"
-#include "node/worker/gate.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
+#include "node/worker/state/worker.h"
 #include "node/worker/tracking/broadcast.h"
 #include "node/worker/tracking/invalidation.h"
-#include "node/worker/worker.h"
 
 /* A post is closed at this size. The target can then free a burst in parts as it delivers it. */
 #define POST_BYTES ((size_t)32 * 1024)

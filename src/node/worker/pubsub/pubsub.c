@@ -7,7 +7,7 @@
 #include "base/structures/table.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/note.h"
-#include "node/worker/batch_memory.h"
+#include "node/worker/connection/batch_memory.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/pubsub/field_events.h"
 #include "node/worker/pubsub/notices.h"

@@ -22,7 +22,7 @@
 #define TARN_WORKER_PUBSUB_H
 
 #include "base/block.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 #define PUBSUB_SHARED_BYTES_MIN BLOCK_BYTES_MIN
 

@@ -5,7 +5,7 @@
 #include "base/logger_style.h"
 #include "base/memory.h"
 #include "node/worker/connection/client_info.h"
-#include "node/worker/tracking/tracking_commands.h"
+#include "node/worker/session/tracking_commands.h"
 
 /* ---- CLIENT PAUSE and UNPAUSE ---- */
 

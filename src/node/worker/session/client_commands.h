@@ -3,7 +3,7 @@
 #ifndef TARN_WORKER_CLIENT_COMMANDS_H
 #define TARN_WORKER_CLIENT_COMMANDS_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 /* Copies a name, or forgets the old one when it is empty. */
 void client_text_set(char **place, struct span text);

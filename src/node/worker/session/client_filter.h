@@ -8,7 +8,7 @@
 #define TARN_WORKER_CLIENT_FILTER_H
 
 #include "node/worker/connection/client_info.h"
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 /* A connection, or a link. */
 struct client {

@@ -1,8 +1,8 @@
 /* CLIENT LIST, KILL and UNBLOCK: all connections of the node, or those that fit. All workers stand
  * still. */
 #include "base/memory.h"
-#include "node/worker/blocking.h"
 #include "node/worker/connection/client_ids.h"
+#include "node/worker/running/blocking.h"
 #include "node/worker/session/client_commands.h"
 #include "node/worker/session/client_filter.h"
 #include "node/worker/session/transactions.h"

@@ -4,7 +4,6 @@
 #include "core/commands/redis_version.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/sentinel_face.h"
-#include "node/worker/cluster.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/pubsub/monitor.h"
@@ -12,7 +11,8 @@
 #include "node/worker/session/client_commands.h"
 #include "node/worker/session/modules.h"
 #include "node/worker/session/transactions.h"
-#include "node/worker/tracking/trackers.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/state/trackers.h"
 
 /* Whether PING must answer in the form of a Pub/Sub message: for a RESP2 client that has
  * subscribed, but not for redis.call("ping") in its scripts. */

@@ -3,7 +3,7 @@
 #ifndef TARN_WORKER_CONNECTION_COMMANDS_H
 #define TARN_WORKER_CONNECTION_COMMANDS_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 extern const struct command connection_commands[];
 

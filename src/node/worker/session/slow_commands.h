@@ -2,7 +2,7 @@
 #ifndef TARN_WORKER_SLOW_COMMANDS_H
 #define TARN_WORKER_SLOW_COMMANDS_H
 
-#include "node/worker/session/slow_log.h"
+#include "node/worker/connection/slow_log.h"
 
 /* An entry as SLOWLOG GET shows it. */
 struct slow_command {

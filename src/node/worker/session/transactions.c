@@ -2,12 +2,12 @@
 
 #include "base/memory.h"
 #include "core/forwarding/info_saves.h"
-#include "node/worker/admission.h"
-#include "node/worker/batch_memory.h"
-#include "node/worker/blocking.h"
-#include "node/worker/cluster.h"
-#include "node/worker/dispatch.h"
+#include "node/worker/admission/admission.h"
+#include "node/worker/connection/batch_memory.h"
 #include "node/worker/pubsub/returned_messages.h"
+#include "node/worker/running/blocking.h"
+#include "node/worker/running/dispatch.h"
+#include "node/worker/state/cluster.h"
 
 /* A reply with many blocks is checked at least once in so many commands. */
 #define COMMANDS_PER_CHECK 32

@@ -3,7 +3,7 @@
 #ifndef TARN_WORKER_TRANSACTIONS_H
 #define TARN_WORKER_TRANSACTIONS_H
 
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 
 #define TRANSACTION_WATCH_OOM "OOM there is not enough memory to watch this key"
 /* The beginning of the error for an EXEC that admission has refused. */

@@ -2,10 +2,10 @@
 
 #include "base/memory.h"
 #include "core/cluster/map/map_sites.h"
-#include "node/worker/blocking.h"
-#include "node/worker/cluster.h"
-#include "node/worker/deadlines.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/running/blocking.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/state/deadlines.h"
 
 #define NO_LOCAL_LOG "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled."
 #define NO_STANDBY "ERR WAITSTANDBY requires a cluster with a standby site"

@@ -12,11 +12,11 @@
 #include "core/store/image/image.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/replay_fetch.h"
-#include "node/worker/notes.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/slots/compacting.h"
 #include "node/worker/slots/digesting.h"
+#include "node/worker/store/notes.h"
 #include "node/worker/tracking/tracking.h"
 
 /* Before each frame of a part: position and length. */

@@ -36,7 +36,7 @@
 #define TARN_WORKER_APPLYING_H
 
 #include "core/replication/applier.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #define APPLYING_BYTES_MAX ((size_t)8 * 1024 * 1024)
 #define APPLYING_PARTS_MAX 1024

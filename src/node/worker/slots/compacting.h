@@ -11,7 +11,7 @@
 #ifndef TARN_WORKER_COMPACTING_H
 #define TARN_WORKER_COMPACTING_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Writes pay for their allocations in portions of this size. */
 #define COMPACTING_GROWTH_BYTES ((size_t)128 * 1024)

@@ -2,12 +2,12 @@
 
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
-#include "node/worker/connection/connection.h"
-#include "node/worker/databases.h"
-#include "node/worker/gate.h"
-#include "node/worker/route.h"
-#include "node/worker/script_needs.h"
+#include "node/worker/admission/route.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/request/databases.h"
+#include "node/worker/request/script_needs.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/state/connection.h"
 
 #define SLOTS_BYTES (SLOTS * sizeof(struct cutting_slot))
 

@@ -26,7 +26,7 @@
 
 #include "base/io/mutex.h"
 #include "core/store/image/cut.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #define CUTTING_QUEUE_BYTES_MAX ((size_t)8 * 1024 * 1024)
 #define CUTTING_HOLD_BYTES (CUTTING_QUEUE_BYTES_MAX + CUTTING_QUEUE_BYTES_MAX / 2)

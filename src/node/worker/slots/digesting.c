@@ -4,7 +4,7 @@
 #include "base/memory.h"
 #include "core/commands/effect_codec.h"
 #include "core/store/image/slot_digest.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/cutting.h"
 
 /* A digest that has begun. */

@@ -17,7 +17,7 @@
 #define TARN_WORKER_DIGESTING_H
 
 #include "core/replication/digest_rounds.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 #define DIGESTING_STEP_BYTES ((size_t)32 * 1024)
 /* Asked for, and not in the log yet, per worker. */

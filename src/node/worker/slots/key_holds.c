@@ -2,11 +2,11 @@
 
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
-#include "node/worker/cluster.h"
-#include "node/worker/databases.h"
-#include "node/worker/route.h"
+#include "node/worker/admission/route.h"
+#include "node/worker/request/databases.h"
 #include "node/worker/session/transactions.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/state/worker.h"
 
 struct key_holds *key_holds_new(void) {
     struct key_holds *holds = memory_alloc_zeroed(sizeof(*holds));

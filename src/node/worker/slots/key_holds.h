@@ -15,7 +15,7 @@
 
 #include "base/io/mutex.h"
 #include "base/list.h"
-#include "node/worker/node.h"
+#include "node/worker/state/node.h"
 
 #define KEY_HOLDS_BUCKETS 256
 

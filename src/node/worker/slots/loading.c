@@ -8,8 +8,8 @@
 #include "core/snapshot/snapshot_section.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/replay_fetch.h"
-#include "node/worker/notes.h"
 #include "node/worker/slots/compacting.h"
+#include "node/worker/store/notes.h"
 
 /* Frames of the log that one step applies: so many bytes, and the frame that passes them. */
 #define LOADING_STEP_BYTES ((size_t)256 * 1024)

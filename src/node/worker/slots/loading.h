@@ -17,7 +17,7 @@
 #include "core/oplog/reader.h"
 #include "core/snapshot/snapshot_reader.h"
 #include "node/worker/slots/loading_queue.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Requests wait so long for the end before they are refused. */
 #define LOADING_PATIENCE_MS 500

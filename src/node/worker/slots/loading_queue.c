@@ -1,7 +1,7 @@
 #include "node/worker/slots/loading_queue.h"
 
 #include "base/io/mutex_ranks.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 void loading_queue_init(struct loading_queue *queue, const struct node *node) {
     *queue = (struct loading_queue){.node = node};

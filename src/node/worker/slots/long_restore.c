@@ -2,7 +2,7 @@
 
 #include "base/memory.h"
 #include "core/store/slot_memory.h"
-#include "node/worker/admission.h"
+#include "node/worker/admission/admission.h"
 #include "node/worker/slots/key_holds.h"
 
 struct long_restore {

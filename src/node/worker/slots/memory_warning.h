@@ -8,7 +8,7 @@
 #ifndef TARN_WORKER_MEMORY_WARNING_H
 #define TARN_WORKER_MEMORY_WARNING_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Startup has loaded the data, and nothing has been evicted yet. Under a stop. */
 void memory_warning_after_load(struct node *node);

@@ -11,7 +11,7 @@
 #define TARN_WORKER_MOVE_DIGEST_H
 
 #include "core/store/image/slot_digest.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* A slot is small up to this weight: its memory, and MOVE_DIGEST_KEY_BYTES for each key. */
 #define MOVE_DIGEST_AT_ONCE_BYTES ((size_t)256 * 1024)

@@ -4,9 +4,9 @@
 #include "core/cluster/map/map_moves.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/spread_keys.h"
-#include "node/worker/cluster.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/removal.h"
+#include "node/worker/state/cluster.h"
 
 #define DELETION_SECONDS 5U /* that the deletion of a slot's keys is given */
 #define STANDBY_POLL_MS 50

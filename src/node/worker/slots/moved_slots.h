@@ -16,7 +16,7 @@
 #ifndef TARN_WORKER_MOVED_SLOTS_H
 #define TARN_WORKER_MOVED_SLOTS_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Keys stay at least so long, and at most a second more. The shard's replicas learn of the new map
  * meanwhile. A replica with the old map would tell its clients that the keys do not exist. */

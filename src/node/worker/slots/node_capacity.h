@@ -3,7 +3,7 @@
 #define TARN_WORKER_NODE_CAPACITY_H
 
 #include "core/store/capacity.h"
-#include "node/worker/node.h"
+#include "node/worker/state/node.h"
 
 struct capacity_options node_capacity_options(const struct store_options *options);
 /* Measures everything except the free disk space. Any thread. */

@@ -10,15 +10,15 @@
 #include "core/store/eviction.h"
 #include "core/store/expiry.h"
 #include "core/store/shadow_cache.h"
-#include "node/worker/cluster.h"
 #include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/connection/overflow.h"
-#include "node/worker/gate.h"
 #include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/memory_warning.h"
 #include "node/worker/slots/replica_expiry.h"
 #include "node/worker/slots/victim_store.h"
+#include "node/worker/state/cluster.h"
 
 #define REFRESHES_PER_CLOCK_TICK 4
 #define TENACITY_MAX 100

@@ -15,7 +15,7 @@
 #ifndef TARN_WORKER_REMOVAL_H
 #define TARN_WORKER_REMOVAL_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Keys that one command may evict at a maxmemory-eviction-tenacity of 0, and how many more per step
  * up to 10. From there on it grows by 15 percent per step, and 100 has no limit. All commands of a

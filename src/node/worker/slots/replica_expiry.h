@@ -11,7 +11,7 @@
 #ifndef TARN_WORKER_REPLICA_EXPIRY_H
 #define TARN_WORKER_REPLICA_EXPIRY_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Remembers the key that a client's effect has written, if it has an expiry. For RENAME and MOVE
  * that is the new key. The key's store must be usable. */

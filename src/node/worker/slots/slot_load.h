@@ -11,7 +11,7 @@
 #ifndef TARN_WORKER_SLOT_LOAD_H
 #define TARN_WORKER_SLOT_LOAD_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 struct slot_load {
     uint64_t read_bytes;

@@ -12,7 +12,7 @@
 #define TARN_WORKER_SLOT_NOTICES_H
 
 #include "core/store/slot_set.h"
-#include "node/worker/stop.h"
+#include "node/worker/state/stop.h"
 
 /* The least time between two SMIGRATED. Slots that leave sooner are told together afterwards. For
  * each one, redis-py reads the whole map and renews its connections. */

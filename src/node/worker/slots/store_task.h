@@ -11,7 +11,7 @@
 #ifndef TARN_WORKER_STORE_TASK_H
 #define TARN_WORKER_STORE_TASK_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 struct store_task {
     struct post post;

@@ -13,7 +13,7 @@
 #ifndef TARN_WORKER_VICTIM_STORE_H
 #define TARN_WORKER_VICTIM_STORE_H
 
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
 /* Returns the worker whose store should be evicted from, or NULL if no store has anything to evict.
  * The caller has yet to lock the store. */

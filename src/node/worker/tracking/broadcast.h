@@ -7,7 +7,7 @@
 #ifndef TARN_WORKER_BROADCAST_H
 #define TARN_WORKER_BROADCAST_H
 
-#include "node/worker/tracking/trackers.h"
+#include "node/worker/state/trackers.h"
 
 /* The tracker's options have changed: lists it at the home of its receiver if it has BCAST. Under a
  * stop of all workers. */

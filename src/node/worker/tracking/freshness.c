@@ -1,7 +1,7 @@
 #include "node/worker/tracking/freshness.h"
 
-#include "node/worker/admission.h"
-#include "node/worker/hot/read_leases.h"
+#include "node/worker/admission/admission.h"
+#include "node/worker/state/read_leases.h"
 #include "node/worker/tracking/tracking.h"
 
 /* Whether a replica answers CLUSTERDOWN while it is out of touch with its primary. A cluster that

@@ -17,7 +17,7 @@
 #ifndef TARN_WORKER_FRESHNESS_H
 #define TARN_WORKER_FRESHNESS_H
 
-#include "node/worker/tracking/trackers.h"
+#include "node/worker/state/trackers.h"
 
 /* Notes that the node answers reads, so that clients may cache them. Any worker. */
 static inline void freshness_note_reads(const struct node *node) {

@@ -7,7 +7,7 @@
 #ifndef TARN_WORKER_INVALIDATION_H
 #define TARN_WORKER_INVALIDATION_H
 
-#include "node/worker/tracking/trackers.h"
+#include "node/worker/state/trackers.h"
 
 /* Begins the push `flush` of node/forwarding/tunnel_words.h, up to its number. */
 #define TUNNEL_FLUSH ">2\r\n+flush\r\n:"

@@ -4,7 +4,7 @@
 #include "base/headroom.h"
 #include "base/varint.h"
 #include "core/commands/effect_codec.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/tracking/broadcast.h"

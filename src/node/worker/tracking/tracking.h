@@ -21,7 +21,7 @@
 #define TARN_WORKER_TRACKING_H
 
 #include "core/store/slot_set.h"
-#include "node/worker/tracking/trackers.h"
+#include "node/worker/state/trackers.h"
 
 /* Keys of one store that a tick invalidates for the limits or for lost slots, and keys that it
  * frees after a flush. */

@@ -13,7 +13,7 @@
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving_parts.h"
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/slots/applying.h"
 #include "tests/unit/node/worker/workers.h"
 

@@ -1,7 +1,7 @@
 /* Rates and peaks. */
 #include "base/units.h"
 #include "node/server/info/figures.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 #include "tests/unit/unit.h"
 
 #define PERIOD_US 100000

@@ -1,4 +1,4 @@
-#include "node/worker/blocking.h"
+#include "node/worker/running/blocking.h"
 
 #include "tests/unit/node/worker/logged.h"
 

@@ -1,11 +1,11 @@
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 
 #include "base/io/clock.h"
 #include "core/cluster/map/map_rejoin.h"
 #include "node/forwarding/written_shards.h"
-#include "node/worker/admission.h"
-#include "node/worker/blocking.h"
-#include "node/worker/hot/read_leases.h"
+#include "node/worker/admission/admission.h"
+#include "node/worker/running/blocking.h"
+#include "node/worker/state/read_leases.h"
 #include "tests/unit/core/cluster/map/maps.h"
 #include "tests/unit/node/worker/queue_commands.h"
 

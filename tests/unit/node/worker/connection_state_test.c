@@ -1,7 +1,7 @@
 /* The table of connection states, and the states that real requests pass through. */
-#include "node/worker/connection/connection_state.h"
+#include "node/worker/state/connection_state.h"
 
-#include "node/worker/crash_details.h"
+#include "node/worker/running/crash_details.h"
 #include "tests/unit/node/worker/queue_commands.h"
 
 #define WORKERS_OWN_COMMANDS queue_commands

@@ -1,4 +1,4 @@
-#include "node/worker/connection/connection.h"
+#include "node/worker/state/connection.h"
 
 #include "tests/unit/node/worker/workers.h"
 #include "tests/unit/shortage.h"

@@ -1,9 +1,9 @@
-#include "node/worker/route.h"
+#include "node/worker/admission/route.h"
 
 #include "core/commands/sort/sort.h"
 
 #define WORKERS_OWN_COMMANDS sort_commands
-#include "node/worker/session/session.h"
+#include "node/worker/request/session.h"
 #include "tests/unit/node/worker/workers.h"
 
 #define KEYS 200

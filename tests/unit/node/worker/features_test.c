@@ -1,8 +1,8 @@
-#include "node/worker/features.h"
+#include "node/worker/state/features.h"
 
 #include "core/commands/command.h"
 #include "core/commands/effect.h"
-#include "node/worker/feature_admission.h"
+#include "node/worker/admission/feature_admission.h"
 
 /* SET key value, by an effect that not all versions know. */
 static void novel_run(struct call *call) {

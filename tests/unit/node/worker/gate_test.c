@@ -1,4 +1,4 @@
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 
 #include "core/commands/effect_codec.h"
 #include "core/commands/keyspace/generic.h"

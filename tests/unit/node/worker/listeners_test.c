@@ -1,4 +1,4 @@
-#include "node/worker/connection/listeners.h"
+#include "node/worker/tick/listeners.h"
 
 #include "core/commands/hyperloglog/hyperloglog.h"
 #include "core/commands/keyspace/generic.h"

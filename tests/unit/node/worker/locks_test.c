@@ -1,6 +1,6 @@
 /* Workers 0 and 1 serve clients. Worker 2 never ticks: it stands for a thread that is in the middle
  * of a long command. */
-#include "node/worker/locks.h"
+#include "node/worker/store/locks.h"
 
 #include "core/commands/keyspace/generic.h"
 

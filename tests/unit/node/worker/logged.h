@@ -6,7 +6,7 @@
 #ifndef TARN_TESTS_UNIT_WORKER_LOGGED_H
 #define TARN_TESTS_UNIT_WORKER_LOGGED_H
 
-#include "node/worker/gate.h"
+#include "node/worker/connection/gate.h"
 #include "tests/simulation/disk.h"
 #include "tests/unit/node/worker/workers.h"
 

@@ -1,8 +1,8 @@
 /* The rules of access to what threads share. The workers have threads: while no worker runs, every
  * access is allowed. */
-#include "node/worker/node.h"
+#include "node/worker/state/node.h"
 
-#include "node/worker/admission.h"
+#include "node/worker/admission/admission.h"
 #include "tests/unit/node/worker/workers.h"
 
 #include <semaphore.h>

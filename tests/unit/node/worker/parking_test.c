@@ -1,15 +1,15 @@
 /* Counts the retries of parked requests. Causes that need a WAL, a snapshot, a busy store or a
  * feature level are counted in the tests of those parts, with workers_expect_parked(). */
-#include "node/worker/parking.h"
+#include "node/worker/state/parking.h"
 
 #include "base/io/clock.h"
 #include "core/transactions/wait_mark.h"
-#include "node/worker/blocking.h"
-#include "node/worker/cluster.h"
 #include "node/worker/connection/overflow.h"
-#include "node/worker/holds.h"
-#include "node/worker/housekeeping.h"
+#include "node/worker/running/blocking.h"
+#include "node/worker/running/holds.h"
 #include "node/worker/slots/key_holds.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/tick/housekeeping.h"
 #include "tests/unit/core/cluster/map/maps.h"
 
 #include <signal.h>

@@ -2,7 +2,7 @@
 
 #include "base/io/clock.h"
 #include "core/commands/list/list.h"
-#include "node/worker/blocking.h"
+#include "node/worker/running/blocking.h"
 
 #define WORKERS_OWN_COMMANDS list_commands, list_pop_commands
 #include "tests/unit/node/worker/logged.h"

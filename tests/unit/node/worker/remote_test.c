@@ -1,11 +1,11 @@
 /* The worker's side of remote.h, against a test double of the layers above. Races that need
  * control of the tick run against the real layers. */
-#include "node/worker/remote.h"
+#include "node/worker/state/remote.h"
 
 #include "node/forwarding/connectivity.h"
 #include "node/forwarding/dismissal.h"
 #include "node/server/remote_setup.h"
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 #include "tests/unit/core/cluster/map/maps.h"
 #include "tests/unit/node/worker/workers.h"
 

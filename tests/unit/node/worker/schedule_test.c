@@ -1,4 +1,4 @@
-#include "node/worker/schedule.h"
+#include "node/worker/state/schedule.h"
 
 #include "tests/unit/unit.h"
 

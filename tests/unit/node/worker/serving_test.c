@@ -9,8 +9,8 @@
 
 #include "core/commands/effect_codec.h"
 #include "core/oplog/reader.h"
+#include "node/worker/running/waiter.h"
 #include "node/worker/slots/key_holds.h"
-#include "node/worker/waiter.h"
 
 #define PEERS 4
 

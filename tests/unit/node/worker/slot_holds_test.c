@@ -1,6 +1,6 @@
-#include "node/worker/slots/slot_holds.h"
+#include "node/worker/admission/slot_holds.h"
 
-#include "node/worker/cluster.h"
+#include "node/worker/state/cluster.h"
 #include "tests/unit/core/cluster/map/maps.h"
 #include "tests/unit/node/worker/queue_commands.h"
 

@@ -1,4 +1,4 @@
-#include "node/worker/session/slow_log.h"
+#include "node/worker/connection/slow_log.h"
 
 #include "tests/unit/node/worker/workers.h"
 

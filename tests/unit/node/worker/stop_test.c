@@ -1,5 +1,5 @@
 /* With threads, since who stands still needs somebody who does not. */
-#include "node/worker/stop.h"
+#include "node/worker/state/stop.h"
 
 #include "tests/unit/node/worker/workers.h"
 

@@ -2,7 +2,7 @@
  * schedules from a seed. The model is as simple as the promise: each key has its words, and those
  * who wait stand in one line.
  */
-#include "node/worker/waiter.h"
+#include "node/worker/running/waiter.h"
 
 #include "tests/unit/node/worker/queue_commands.h"
 

@@ -1,6 +1,6 @@
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 
-#include "node/worker/overload.h"
+#include "node/worker/state/overload.h"
 #include "tests/unit/node/worker/workers.h"
 
 #include <arpa/inet.h>

@@ -16,7 +16,7 @@
 #include "node/worker/session/client_commands.h"
 #include "node/worker/session/connection_commands.h"
 #include "node/worker/session/wait_commands.h"
-#include "node/worker/worker.h"
+#include "node/worker/state/worker.h"
 #include "tests/unit/unit.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-#include "node/worker/write_pacing.h"
+#include "node/worker/admission/write_pacing.h"
 
 #include "base/io/clock.h"
 #include "base/io/disk_watch.h"

@@ -1,0 +1,1475 @@
+#include "node/worker/admission/admission.h"
+
+#include "base/io/clock.h"
+#include "base/io/files.h"
+#include "base/logger.h"
+#include "base/units.h"
+#include "node/worker/access/login.h"
+#include "node/worker/access/permission.h"
+#include "node/worker/access/sentinel_face.h"
+#include "node/worker/access/startup_logins.h"
+#include "node/worker/admission/feature_admission.h"
+#include "node/worker/cold/compressing.h"
+#include "node/worker/cold/expansion.h"
+#include "node/worker/cold/fetching.h"
+#include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/connection/large_replies.h"
+#include "node/worker/connection/overflow.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/request/client_counts.h"
+#include "node/worker/request/script_needs.h"
+#include "node/worker/running/blocking.h"
+#include "node/worker/running/long_reads.h"
+#include "node/worker/running/serving.h"
+#include "node/worker/session/transactions.h"
+#include "node/worker/slots/cutting.h"
+#include "node/worker/slots/key_holds.h"
+#include "node/worker/slots/long_restore.h"
+#include "node/worker/slots/removal.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/state/redirection.h"
+
+/* The situations in which a command is checked. */
+enum context {
+    REQUEST = 1 << 0,   /* the request is about to run */
+    QUEUED = 1 << 1,    /* it is about to join the queue of MULTI */
+    SCRIPT = 1 << 2,    /* a script calls the command, which cannot wait */
+    WOKEN = 1 << 3,     /* the command is blocked, and its key is ready. It cannot be refused */
+    FORWARDED = 1 << 4, /* the request may leave for another node. The row must write nothing */
+    STOPPED = 1 << 5,   /* the stop has begun for which the request has waited */
+    RETRIED = 1 << 6,   /* the request was held, and has not been routed again */
+    BINDS = 1 << 7,     /* no context: the row also applies after ADMISSION_EXEMPT */
+};
+
+/* The command under admission and its circumstances, as passed to each check. */
+struct applicant {
+    enum context context;
+    unsigned command_bit; /* ACTIVE_COMMAND or 0, which climb() tests once for all rows */
+    bool is_stopped;
+    bool has_effects; /* for backlogs: the request or its queue may write or publish */
+    struct worker *worker;
+    struct connection *connection;         /* NULL if WOKEN */
+    const struct request *request;         /* NULL if SCRIPT or WOKEN ... */
+    const struct queued_command *command;  /* ... which have this instead */
+    uint32_t database;                     /* if WOKEN */
+    const struct route *route;             /* if REQUEST or QUEUED */
+    const struct script_admission *script; /* if SCRIPT */
+};
+
+/* ---- refusals ---- */
+
+/* A refused EXEC ends the transaction: the error says so, and why. */
+static void reword_exec(struct worker *worker, struct connection *connection, size_t reply_at) {
+    struct buffer *buffer = &connection->reply.buffer;
+    struct span text = span_of(buffer->bytes + reply_at + 1, buffer->length - reply_at - 3);
+    const size_t general = sizeof("ERR ") - 1;
+    if (text.length > general && memcmp(text.bytes, "ERR ", general) == 0) {
+        text = span_of(text.bytes + general, text.length - general);
+    }
+    struct buffer reason = BUFFER_EMPTY;
+    buffer_append_span(&reason, text);
+    buffer->length = reply_at;
+    reply_error_format(&connection->reply, "EXECABORT Transaction discarded because of: %.*s",
+                       (int)reason.length, reason.bytes);
+    buffer_free(&reason);
+    if (connection->transaction != NULL) {
+        transaction_drop(worker, connection);
+    }
+}
+
+/* Counts the refusal, and spoils the open transaction. The error is in the reply already. */
+__attribute__((noinline)) static void count_refusal(struct worker *worker,
+                                                    struct connection *connection,
+                                                    const struct command_entry *command,
+                                                    size_t reply_at) {
+    if (connection_in_multi(connection)) {
+        connection->transaction->is_aborted = true;
+    }
+    if (command != NULL) {
+        worker->executor.statistics[command->number].rejected++;
+    }
+    struct request_list *list = connection->requests;
+    if (client_counts_are_remote(connection)) {
+        client_counts_exclude(worker, &(struct counted_reply){.command = command,
+                                                              .reply = &connection->reply,
+                                                              .at = reply_at,
+                                                              .is_rejected = true});
+    } else if (list != NULL && list->next < list->count) {
+        list->items[list->next].is_rejected = true;
+    }
+    const struct buffer *buffer = &connection->reply.buffer;
+    executor_count_error(&worker->executor,
+                         span_of(buffer->bytes + reply_at + 1, buffer->length - reply_at - 3));
+}
+
+/* The same; EXEC says that it was refused, and why. */
+__attribute__((noinline)) static void refused(struct worker *worker, struct connection *connection,
+                                              const struct command_entry *command,
+                                              size_t reply_at) {
+    if (command != NULL && (command->command->rules & RULE_RUNS_QUEUE) != 0) {
+        reword_exec(worker, connection, reply_at);
+    }
+    count_refusal(worker, connection, command, reply_at);
+}
+
+void admission_reject(struct worker *worker, struct connection *connection,
+                      const struct command_entry *command, const char *error) {
+    size_t reply_at = connection->reply.buffer.length;
+    reply_error(&connection->reply, error);
+    refused(worker, connection, command, reply_at);
+}
+
+/* Answers ADMISSION_HELD, and notes what the request waits for. */
+static enum admission held_for(struct worker *worker, enum hold cause) {
+    worker->hold_cause = cause;
+    return ADMISSION_HELD;
+}
+
+/* Refuses the applicant with an error. */
+static enum admission refuse(const struct applicant *applicant, const char *error) {
+    admission_reject(applicant->worker, applicant->connection,
+                     applicant->request != NULL ? applicant->request->command
+                                                : applicant->command->command,
+                     error);
+    return ADMISSION_REFUSED;
+}
+
+/* Grants the applicant, or holds it for this cause. A woken command stays blocked instead. */
+static enum admission hold_if(bool waits, const struct applicant *applicant, enum hold cause) {
+    return !waits                        ? ADMISSION_GRANTED
+           : applicant->context == WOKEN ? ADMISSION_HELD
+                                         : held_for(applicant->worker, cause);
+}
+
+/* Returns the connection's next request, in which a row may note that it has waited. */
+static struct request *next_request(const struct connection *connection) {
+    return &connection->requests->items[connection->requests->next];
+}
+
+/* ---- backlogs ---- */
+
+/* Clients that wait for a ready key come first, and may need a stop. */
+static enum admission for_ready_keys(const struct applicant *applicant) {
+    return hold_if(!serving_step(applicant->worker), applicant, HOLD_READY_KEYS);
+}
+
+/* While memory runs out, a stop runs no further request before clients have been evicted. */
+static enum admission for_client_eviction(const struct applicant *applicant) {
+    return hold_if(client_eviction_is_urgent(applicant->worker), applicant, HOLD_MEMORY);
+}
+
+/* During an overflow, a pipeline waits until its client has read the earlier replies. */
+static enum admission for_unread_replies(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    return hold_if(worker->overflows && overflow_holds(worker, applicant->connection), applicant,
+                   HOLD_OUTPUT);
+}
+
+/* During an overflow, large replies are built one at a time. */
+static enum admission for_large_replies(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    return hold_if((worker->overflows || applicant->context == STOPPED) &&
+                       large_replies_hold(worker, applicant->connection, applicant->request),
+                   applicant, HOLD_LARGE_REPLY);
+}
+
+/* During an overflow, writers and publishers wait until earlier pushes have been written. */
+static enum admission for_unsent_pushes(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    return hold_if(applicant->has_effects && worker->overflows &&
+                       overflow_holds_writes(worker, applicant->connection),
+                   applicant, HOLD_RECEIVERS);
+}
+
+/* A write waits for space in the WAL buffer. */
+static enum admission for_log_space(const struct applicant *applicant) {
+    if (!applicant->has_effects || !gate_awaits_space(applicant->worker)) {
+        return ADMISSION_GRANTED;
+    }
+    struct request *request = next_request(applicant->connection);
+    applicant->worker->writes_held += !request->is_late;
+    request->is_late = true;
+    return held_for(applicant->worker, HOLD_LOG_SPACE);
+}
+
+/* A heavy write waits until the backlogs of the WAL and the quorum are short. */
+static enum admission for_write_pacing(const struct applicant *applicant) {
+    struct connection *connection = applicant->connection;
+    const enum wait_cause cause =
+        applicant->has_effects
+            ? write_pacing_cause(applicant->worker, connection, next_request(connection))
+            : WAIT_FOR_NOTHING;
+    return hold_if(cause != WAIT_FOR_NOTHING, applicant,
+                   cause == WAIT_FOR_LOG ? HOLD_LOG_BACKLOG : HOLD_QUORUM_BACKLOG);
+}
+
+/* A write waits while a slot snapshot has no memory for the old value. */
+static enum admission for_snapshot(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    const struct connection *connection = applicant->connection;
+    struct request *request = next_request(connection);
+    const uint64_t usable = worker->locks.usable;
+    const bool waits =
+        applicant->has_effects &&
+        (applicant->context == STOPPED
+             ? cutting_holds(connection->home, connection, request, usable)
+             : cutting_holds_back(worker, request) ||
+                   cutting_holds(worker, connection, request, applicant->route->stores & usable));
+    return hold_if(waits, applicant, HOLD_SNAPSHOT);
+}
+
+/* ---- who asks, and what for ---- */
+
+/* A web browser was made to talk to us: what follows may be commands that somebody wrote into a
+ * page. */
+static bool is_web_request(struct span word) {
+    return span_is(word, "post") || span_is(word, "host:");
+}
+
+static void reply_unknown_command(struct reply *reply, const struct span *args,
+                                  uint32_t args_count) {
+    struct buffer quoted = BUFFER_EMPTY;
+    for (uint32_t i = 1; i < args_count && quoted.length < QUOTED_BYTES_MAX; i++) {
+        struct span word = quoted_part(args[i], QUOTED_BYTES_MAX - quoted.length);
+        buffer_format(&quoted, "'%.*s' ", (int)word.length, word.bytes);
+    }
+    struct span name = quoted_part(args[0], QUOTED_BYTES_MAX);
+    reply_error_format(reply, "ERR unknown command '%.*s', with args beginning with: %.*s",
+                       (int)name.length, name.bytes, (int)quoted.length,
+                       quoted.bytes == NULL ? "" : quoted.bytes);
+    buffer_free(&quoted);
+}
+
+/* A command or subcommand that there is not. */
+__attribute__((noinline)) static void
+reply_unknown(struct worker *worker, struct connection *connection, const struct request *request) {
+    const struct span *args = request_args(connection, request);
+    if (is_web_request(args[0])) {
+        log_warning("Possible SECURITY ATTACK detected: received POST or Host: from %s, which "
+                    "indicates an HTTP request to the Redis port. Connection aborted.",
+                    connection->peer);
+        connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+        if (connection->home == worker) {
+            connection_close(connection); /* With the answers that it did not get yet. */
+        }
+        return;
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    if (request->container != NULL) {
+        struct span word = quoted_part(args[1], QUOTED_BYTES_MAX);
+        char container[COMMAND_TITLE_BYTES];
+        reply_error_format(&connection->reply, "ERR unknown subcommand '%.*s'. Try %s HELP.",
+                           (int)word.length, word.bytes,
+                           command_title(request->container, container));
+    } else {
+        reply_unknown_command(&connection->reply, args, request->args_count);
+    }
+    refused(worker, connection, NULL, reply_at);
+}
+
+static bool needs_login(const struct command_entry *entry) {
+    return (entry->command->flags & COMMAND_NO_AUTH) == 0 &&
+           (entry->command->rules & RULE_LOGS_IN) == 0;
+}
+
+/* The client must be logged in, and its user must be allowed to run the request. */
+static enum admission for_user(const struct applicant *applicant) {
+    struct connection *connection = applicant->connection;
+    const struct request *request = applicant->request;
+    if (connection->face == FACE_SENTINEL || !needs_login(request->command)) {
+        return ADMISSION_GRANTED;
+    }
+    if (applicant->context == FORWARDED) {
+        return !login_is_missing(connection) && permission_allows_request(connection, request)
+                   ? ADMISSION_GRANTED
+                   : ADMISSION_REFUSED;
+    }
+    if (request->is_trusted) {
+        return ADMISSION_GRANTED;
+    }
+    if (UNLIKELY(login_is_missing(connection))) {
+        return refuse(applicant, "NOAUTH Authentication required.");
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    if (UNLIKELY(!permission_check_request(applicant->worker, connection, request))) {
+        refused(applicant->worker, connection, request->command, reply_at);
+        return ADMISSION_REFUSED;
+    }
+    return ADMISSION_GRANTED;
+}
+
+/* A subscriber with RESP2 may run only a few commands, and a monitor none that uses data. */
+static enum admission for_listener(const struct applicant *applicant) {
+    struct connection *connection = applicant->connection;
+    const struct command_entry *entry = applicant->request->command;
+    const unsigned uses_data = COMMAND_READONLY | COMMAND_WRITE | COMMAND_MAY_REPLICATE;
+    const bool is_subscribed = connection->subscriptions != NULL &&
+                               connection->reply.protocol == 2 && connection->face != FACE_TUNNEL &&
+                               pubsub_subscriptions(connection) > 0 &&
+                               (entry->command->rules & RULE_WHILE_SUBSCRIBED) == 0;
+    if (!is_subscribed && ((connection->flags & CONNECTION_MONITOR) == 0 ||
+                           (entry->command->flags & uses_data) == 0)) {
+        return ADMISSION_GRANTED;
+    }
+    if (applicant->context == FORWARDED) {
+        return ADMISSION_REFUSED;
+    }
+    if (applicant->request->is_trusted) {
+        return ADMISSION_GRANTED;
+    }
+    if (!is_subscribed) {
+        return refuse(applicant, "ERR Replica can't interact with the keyspace");
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    reply_error_format(&connection->reply,
+                       "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING "
+                       "/ QUIT / RESET are allowed in this context",
+                       entry->full_name);
+    refused(applicant->worker, connection, entry, reply_at);
+    return ADMISSION_REFUSED;
+}
+
+/* The Sentinel port has its own login and its own set of commands. */
+static enum admission for_sentinel_login(const struct applicant *applicant) {
+    const char *refusal = applicant->connection->face == FACE_SENTINEL
+                              ? sentinel_face_refusal(applicant->connection, applicant->request)
+                              : NULL;
+    return refusal == NULL ? ADMISSION_GRANTED : refuse(applicant, refusal);
+}
+
+/* The command must exist, fit its arity, and be enabled if it is protected, as DEBUG is. */
+static enum admission for_command(const struct applicant *applicant) {
+    const struct node *node = applicant->worker->node;
+    struct connection *connection = applicant->connection;
+    const struct request *request = applicant->request;
+    const struct command_entry *entry = request->command;
+    if (request->is_trusted) {
+        return ADMISSION_GRANTED;
+    }
+    if (UNLIKELY(entry == NULL)) {
+        reply_unknown(applicant->worker, connection, request);
+        return ADMISSION_REFUSED;
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    if (UNLIKELY(!command_arity_fits(entry->command, request->args_count))) {
+        reply_error_format(&connection->reply, "ERR wrong number of arguments for '%s' command",
+                           entry->full_name);
+        refused(applicant->worker, connection, entry, reply_at);
+        return ADMISSION_REFUSED;
+    }
+    const char *refusal =
+        (entry->command->flags & COMMAND_PROTECTED) != 0 && node->protected_refusal != NULL
+            ? node->protected_refusal(node, connection, entry->command)
+            : NULL;
+    return refusal == NULL ? ADMISSION_GRANTED : refuse(applicant, refusal);
+}
+
+bool admission_check_user(struct worker *worker, struct connection *connection,
+                          const struct queued_command *command) {
+    /* The change was authorized before it was committed, and may have restricted its own user. */
+    if (connection->has_override_plan &&
+        (command->command->command->rules & RULE_CHANGES_CONFIG) != 0) {
+        return true;
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    bool is_in_script = (connection->flags & CONNECTION_IN_SCRIPT) != 0;
+    if (!permission_check(worker, connection, command,
+                          is_in_script ? PERMISSION_SCRIPT : PERMISSION_EXEC)) {
+        count_refusal(worker, connection, command->command, reply_at);
+        return false;
+    }
+    return true;
+}
+
+/* ---- the state of node and worker ---- */
+
+#define WRITES (COMMAND_WRITE | COMMAND_MAY_REPLICATE)
+
+/* Whether the command has this need. EXEC has it only if its queue may. */
+static bool has_need(const struct connection *connection, const struct command_entry *entry,
+                     enum need need) {
+    return (needs_of_row(entry->command) & need) != 0 &&
+           ((entry->command->rules & RULE_RUNS_QUEUE) == 0 ||
+            transaction_may_need(connection, need));
+}
+
+/* Its flags (enum command_flag). What EXEC may change, and when, follows from its queue. */
+static unsigned flags_of(const struct worker *worker, const struct connection *connection,
+                         const struct request *request) {
+    const struct queued_command command = request_command(connection, request);
+    unsigned flags = queued_command_flags(worker, &command);
+    if ((request->command->command->rules & RULE_RUNS_QUEUE) != 0) {
+        const unsigned queued = WRITES | COMMAND_DENY_OOM | NEEDS_COMMON_FLAGS;
+        flags = (flags & ~queued) | (transaction_flags(worker, connection) & queued);
+    }
+    return flags;
+}
+
+/* Returns the flags by which a request is refused. PIN is the last chance to refuse a part, so it
+ * also counts the commands that the part's scripts may call. */
+static unsigned refusal_flags_of(struct worker *worker, const struct connection *connection,
+                                 const struct request *request) {
+    const unsigned of_scripts =
+        request->is_step ? script_needs_of_queue(worker, connection).flags : 0;
+    return flags_of(worker, connection, request) | of_scripts;
+}
+
+/* CLIENT PAUSE is on, and holds it. */
+static bool is_paused_for(const struct worker *worker, unsigned flags) {
+    return atomic_load_explicit(&node_state(worker->node)->pause_mode, memory_order_relaxed) ==
+               PAUSE_ALL ||
+           (flags & WRITES) != 0;
+}
+
+static bool is_suspended(const struct worker *worker, const struct connection *connection,
+                         const struct request *request) {
+    if (LIKELY(!worker->is_paused) || (connection->flags & CONNECTION_MONITOR) != 0) {
+        return false;
+    }
+    return is_paused_for(worker, flags_of(worker, connection, request));
+}
+
+#define LOADING "LOADING Redis is loading the dataset in memory"
+#define SNAPSHOT_FAILED                                                                            \
+    "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to "  \
+    "disk. Commands that may modify the data set are disabled, because this instance is "          \
+    "configured to report errors during writes if RDB snapshotting fails "                         \
+    "(stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB " \
+    "error."
+
+#define NO_REPLICAS "NOREPLICAS Not enough good replicas to write."
+
+#define REPLICAS_LACK_SPACE                                                                        \
+    "MISCONF A replica that the write quorum needs is out of disk space. Only commands that "      \
+    "delete data are accepted until a snapshot frees disk space: delete data, or free disk "       \
+    "space or raise log-size-max on the replica."
+
+/* Whether the connection's write quorum needs a replica that has space only for deletions. */
+static bool replicas_lack_space(const struct node *node, const struct connection *connection) {
+    const uint32_t members = quorum_gate_members_of(connection);
+    return members > 1 && quorum_lacks_space(&node->quorum, members - 1);
+}
+
+bool admission_has_replicas(const struct node *node) {
+    const struct worker_options *options = node->options;
+    int64_t wanted = options->min_replicas_to_write;
+    if (wanted == 0 || options->min_replicas_max_lag == 0 || !quorum_is_primary(&node->quorum)) {
+        return true;
+    }
+    return wanted <= QUORUM_MEMBERS_MAX &&
+           quorum_heard_ms(&node->quorum, (uint32_t)wanted) >= admission_heard_from_ms(node);
+}
+
+int64_t admission_heard_from_ms(const struct node *node) {
+    return clock_monotonic_us() / US_PER_MS - node->options->min_replicas_max_lag * MS_PER_SECOND;
+}
+
+#define SLOT_IS_MIGRATING "TRYAGAIN A slot is being migrated"
+#define READ_ONLY "READONLY You can't write against a read only replica."
+#define STALE_IN_SCRIPT "ERR Can not execute the command on a stale replica"
+
+/* CLIENT CAPA redirect. True: the reply sends the client to the primary. EXEC has that error as its
+ * whole answer, and ends the transaction. */
+static bool redirect(struct worker *worker, struct connection *connection,
+                     const struct command_entry *entry, unsigned flags) {
+    bool is_exec = (entry->command->rules & RULE_RUNS_QUEUE) != 0;
+    if (!connection->follows_redirects || (connection->flags & CONNECTION_IN_SCRIPT) != 0) {
+        return false;
+    }
+    const char *error = redirection_find(worker->node, connection,
+                                         is_exec ? transaction_flags(worker, connection) : flags);
+    if (error == NULL) {
+        return false;
+    }
+    if (is_exec) {
+        transaction_drop(worker, connection);
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    reply_error(&connection->reply, error);
+    count_refusal(worker, connection, entry, reply_at);
+    return true;
+}
+
+/* Refuses what a replica cannot do: writes, and reads while its data is stale or incomplete.
+ * Returns true if the reply has the error. */
+static bool refuse_as_replica(struct worker *worker, struct connection *connection,
+                              const struct command_entry *entry, unsigned flags) {
+    const struct node *node = worker->node;
+    const char *refusal = NULL;
+    if (redirect(worker, connection, entry, flags)) {
+        return true;
+    }
+    if (node->options->replica_read_only && (flags & COMMAND_WRITE) != 0) {
+        refusal = READ_ONLY;
+    } else if ((flags & COMMAND_READONLY) != 0 && node->cluster != NULL &&
+               node->cluster->state.is_fenced) {
+        refusal = ADMISSION_DOWN;
+    } else if ((flags & COMMAND_STALE) == 0 && admission_is_cut_off(node)) {
+        refusal =
+            (connection->flags & CONNECTION_IN_SCRIPT) != 0 ? STALE_IN_SCRIPT : ADMISSION_CUT_OFF;
+    } else if (node_has_flag(node, NODE_IS_INCOMPLETE) && (flags & COMMAND_LOADING) == 0 &&
+               has_need(connection, entry, NEED_ALL_SLOTS)) {
+        refusal = LOADING;
+    }
+    if (refusal != NULL) {
+        admission_reject(worker, connection, entry, refusal);
+    }
+    return refusal != NULL;
+}
+
+/* Whether the command has the rule. EXEC has the rules that all of its queued writes have. */
+static bool writes_have_rule(const struct connection *connection, const struct command_entry *entry,
+                             unsigned rule) {
+    return (entry->command->rules & RULE_RUNS_QUEUE) != 0
+               ? connection->transaction == NULL ||
+                     (connection->transaction->needs.lacked_write_rules & rule) == 0
+               : (entry->command->rules & rule) != 0;
+}
+
+/* Whether the command only deletes, and the log still has room for deletions. FLUSHALL always
+ * fits. */
+static bool may_delete(struct worker *worker, const struct connection *connection,
+                       const struct command_entry *entry) {
+    const struct node *node = worker->node;
+    if ((entry->command->rules & RULE_RUNS_QUEUE) != 0 &&
+        script_needs_of_queue(worker, connection).adds_data) {
+        return false;
+    }
+    return writes_have_rule(connection, entry, RULE_DELETES) &&
+           (writes_have_rule(connection, entry, RULE_FLUSHES_ALL) ||
+            node_state(node)->log == NULL ||
+            oplog_end_position(node_state(node)->log) < atomic_load(&node->deletions_end));
+}
+
+/* Whether the write does not run now, because it joins a transaction. */
+static bool is_only_queued(const struct connection *connection, const struct command_entry *entry) {
+    return connection_in_multi(connection) && (entry->command->rules & RULE_RUNS_QUEUE) == 0;
+}
+
+static void refuse_for_room(struct worker *worker, struct connection *connection,
+                            const struct command_entry *entry) {
+    struct buffer reason = BUFFER_EMPTY;
+    size_t reply_at = connection->reply.buffer.length;
+    worker->node->describe_shortage(worker->node, &reason);
+    reply_error_format(&connection->reply, "MISCONF %.*s", (int)reason.length, reason.bytes);
+    buffer_free(&reason);
+    refused(worker, connection, entry, reply_at);
+}
+
+/* Refuses what the node cannot do now: commands that need the data while it is loading or fenced,
+ * and writes while they cannot be kept. Returns true if the reply has the error. */
+__attribute__((noinline)) static bool refuse_for_state(struct worker *worker,
+                                                       struct connection *connection,
+                                                       const struct command_entry *entry,
+                                                       unsigned flags) {
+    const struct node *node = worker->node;
+    const struct node_state *state = node_state(node);
+    bool is_write = (flags & COMMAND_WRITE) != 0;
+    if (node_has_flag(node, NODE_IS_LOADING)) {
+        if ((flags & COMMAND_LOADING) != 0) {
+            return false;
+        }
+        admission_reject(worker, connection, entry, LOADING);
+        return true;
+    }
+    if (node_is_led(node) && refuse_as_replica(worker, connection, entry, flags)) {
+        return true;
+    }
+    /* Reads without a key, such as SCAN, need no lease. */
+    if (worker->lacks_lease && (flags & COMMAND_READONLY) != 0 && node->cluster->state.is_fenced) {
+        admission_reject(worker, connection, entry, ADMISSION_DOWN);
+        return true;
+    }
+    if (!is_write && (entry->command->rules & RULE_TELLS_HEALTH) == 0) {
+        return false;
+    }
+    bool deletes = may_delete(worker, connection, entry);
+    if (node_has_flag(node, NODE_REFUSES_WRITES) &&
+        !(deletes && node_has_flag(node, NODE_REFUSES_FOR_ROOM))) {
+        admission_reject(worker, connection, entry, SNAPSHOT_FAILED);
+        return true;
+    }
+    if (node_log_is_at_max(node) && !deletes) {
+        refuse_for_room(worker, connection, entry);
+        return true;
+    }
+    if (is_write && !deletes && replicas_lack_space(node, connection)) {
+        admission_reject(worker, connection, entry, REPLICAS_LACK_SPACE);
+        return true;
+    }
+    int error = state->log == NULL || !state->log_gates ? 0 : oplog_error(state->log);
+    if (error == 0 || (deletes && file_lacks_room(error))) {
+        bool is_refused = is_write && !admission_has_replicas(node);
+        if (is_refused) {
+            admission_reject(worker, connection, entry, NO_REPLICAS);
+        } else if (is_write && error != 0 && !is_only_queued(connection, entry)) {
+            /* The reply must wait for the WAL even if this deletion changes nothing, because an
+             * earlier deletion of the same keys may not have been logged yet. */
+            connection->flags |= CONNECTION_HAS_WRITTEN;
+        }
+        return is_refused;
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    reply_error_format(&connection->reply, "MISCONF Errors writing to the AOF file: %s",
+                       strerror(error));
+    refused(worker, connection, entry, reply_at);
+    return true;
+}
+
+/* ---- the cluster ---- */
+
+#define DOWN_FOR_WRITES ADMISSION_DOWN " and only accepts read commands"
+
+/* Whether the command needs the lease of a primary. EXEC also needs it for its watched keys. */
+static bool asks_for_lease(const struct connection *connection, const struct command_entry *entry) {
+    return has_need(connection, entry, NEED_LEASE) ||
+           ((entry->command->rules & RULE_RUNS_QUEUE) != 0 && transaction_watches(connection));
+}
+
+bool admission_queue_relies_on_lease(const struct worker *worker,
+                                     const struct connection *connection) {
+    const bool spares_reads =
+        worker->lacks_lease && worker->node->cluster->state.allows_reads_when_down;
+    return transaction_watches(connection) ||
+           transaction_may_need(connection, spares_reads ? NEED_STRICT_LEASE : NEED_LEASE);
+}
+
+/* Admits a command that needs the lease, on a primary without one. The lease may be about to begin,
+ * or a successor about to take over. So the request waits a moment before it is refused. */
+__attribute__((noinline)) static enum admission without_lease(struct worker *worker,
+                                                              struct connection *connection,
+                                                              const struct command_entry *entry) {
+    const struct cluster *cluster = worker->node->cluster;
+    if (worker->boot_ms < atomic_load(&cluster->refuses_from_ms)) {
+        return held_for(worker, HOLD_LEASE);
+    }
+    if ((entry->command->rules & RULE_RUNS_QUEUE) != 0
+            ? !admission_queue_relies_on_lease(worker, connection)
+            : cluster_reads_without_lease(worker, entry->command)) {
+        return ADMISSION_GRANTED;
+    }
+    admission_reject(worker, connection, entry,
+                     cluster->state.allows_reads_when_down ? DOWN_FOR_WRITES : ADMISSION_DOWN);
+    return ADMISSION_REFUSED;
+}
+
+/* Makes a request wait while a move hands its slot over. Only the group can end such a hold, so
+ * without a leader the request is refused. */
+static enum admission for_moves(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    const struct cluster *cluster = worker->node->cluster;
+    if (applicant->context == WOKEN) {
+        return hold_if(cluster_holds_slots(cluster) &&
+                           slot_holds_keep_blocked(worker, applicant->database, applicant->command),
+                       applicant, HOLD_SLOT);
+    }
+    if (applicant->request->is_for_node ||
+        !slot_holds_delay(worker, applicant->connection, applicant->request)) {
+        return ADMISSION_GRANTED;
+    }
+    return cluster->state.lacks_leader && cluster->holds.strongest == SLOT_HOLD_ALL
+               ? refuse(applicant, ADMISSION_DOWN)
+               : held_for(worker, HOLD_SLOT);
+}
+
+/* A refusal for missing keys, such as ASK, shows data. So the node must be fit to answer a read,
+ * and the refusal waits at the gates like the reply to a read. GRANTED: the refusal may be sent. */
+__attribute__((noinline)) static enum admission for_keyed_refusal(struct worker *worker,
+                                                                  struct connection *connection,
+                                                                  const struct request *request) {
+    const struct node *node = worker->node;
+    const struct node_state *state = node_state(node);
+    const struct command_entry *entry = request->command;
+    const bool is_loading = node_has_flag(node, NODE_IS_LOADING);
+    if (state->busy_error != NULL) {
+        admission_reject(worker, connection, entry, state->busy_error);
+        return ADMISSION_REFUSED;
+    }
+    if (is_loading && clock_monotonic_us() < state->loading_refuses_from_us) {
+        return held_for(worker, HOLD_LOADING);
+    }
+    if (is_loading) {
+        admission_reject(worker, connection, entry, LOADING);
+        return ADMISSION_REFUSED;
+    }
+    if (worker->lacks_lease) {
+        const enum admission admission = without_lease(worker, connection, entry);
+        if (admission != ADMISSION_GRANTED) {
+            return admission;
+        }
+    } else if (node->cluster->is_primary) {
+        connection->flags |= CONNECTION_SERVED;
+    }
+    if (request_has_one_key(request)) {
+        gate_note_slot(worker, connection, request->first_slot);
+    } else {
+        gate_note_data(connection);
+    }
+    return ADMISSION_GRANTED;
+}
+
+/* Refuses a request that another node has to serve, or that none can. As in Redis, the error is
+ * EXEC's whole answer. */
+static enum admission for_slots(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    struct connection *connection = applicant->connection;
+    const struct request *request = applicant->request;
+    /* With a plan, EXEC was let through before its own commands changed the map. */
+    if (request->is_for_node || connection->plan != NULL) {
+        return ADMISSION_GRANTED;
+    }
+    struct buffer error = BUFFER_EMPTY;
+    const enum cluster_admission admission = cluster_admit(worker, connection, request, &error);
+    if (LIKELY(admission == CLUSTER_SERVED || admission == CLUSTER_HELD)) {
+        return admission == CLUSTER_HELD ? held_for(worker, HOLD_READ_LEASES) : ADMISSION_GRANTED;
+    }
+    const enum admission of_refusal = admission == CLUSTER_REFUSED_FOR_KEYS
+                                          ? for_keyed_refusal(worker, connection, request)
+                                          : ADMISSION_GRANTED;
+    if (of_refusal != ADMISSION_GRANTED) {
+        buffer_free(&error);
+        return of_refusal;
+    }
+    buffer_append_byte(&error, '\0');
+    if ((request->command->command->rules & RULE_RUNS_QUEUE) != 0) {
+        transaction_drop(worker, connection);
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    reply_error(&connection->reply, error.bytes);
+    count_refusal(worker, connection, request->command, reply_at);
+    buffer_free(&error);
+    return ADMISSION_REFUSED;
+}
+
+/* ---- what nodes of earlier versions cannot read ---- */
+
+/* Admits a request by the feature level and the databases that it needs. */
+static enum admission for_features(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    if (applicant->context == SCRIPT) {
+        return feature_admission_for_script(worker, applicant->connection, applicant->command)
+                   ? ADMISSION_GRANTED
+                   : ADMISSION_REFUSED;
+    }
+    const struct command *command = applicant->request->command->command;
+    const bool has_level = command->features != 0 || command->find_features != NULL ||
+                           command->databases.first != 0 || (command->rules & RULE_RUNS_QUEUE) != 0;
+    const enum admission admission =
+        has_level ? feature_admission_decide(worker, applicant->connection, applicant->request)
+                  : ADMISSION_GRANTED;
+    return admission == ADMISSION_HELD ? held_for(worker, HOLD_FEATURES) : admission;
+}
+
+/* ---- pauses, and rows for the state of the node ---- */
+
+/* Causes of refusals that change only under a stop, or on the worker's own thread. */
+static bool has_steady_cause(const struct worker *worker) {
+    const struct node *node = worker->node;
+    return node_is_led(node) || node_state(node)->busy_error != NULL ||
+           node->options->min_replicas_to_write > 0 || worker->lacks_lease;
+}
+
+/* Causes that another thread may bring about at any moment. */
+static bool has_sudden_cause(const struct node *node) {
+    return node_flags_refuse(node) || node_log_is_at_max(node) ||
+           (node_state(node)->log != NULL && oplog_error(node_state(node)->log) != 0) ||
+           quorum_lacks_space(&node->quorum, QUORUM_MEMBERS_MAX) || key_holds_any(node);
+}
+
+void admission_refresh(struct worker *worker) {
+    worker->private_may_refuse = has_steady_cause(worker) || has_sudden_cause(worker->node);
+}
+
+bool admission_is_fresh(const struct worker *worker) {
+    return worker->private_may_refuse || !has_steady_cause(worker);
+}
+
+/* Whether the request is an EXEC that only reports the failure of its transaction on the entry
+ * node. */
+static bool is_failed_exec(const struct connection *connection, const struct request *request) {
+    return request->is_for_node && (request->command->command->rules & RULE_RUNS_QUEUE) != 0 &&
+           connection_in_multi(connection) &&
+           (connection->transaction->has_lost_watch || connection->transaction->is_aborted);
+}
+
+/* Whether the node's role and disk are no reason to refuse a request that needs no shard. The
+ * client takes this node for a primary, and the owner of the keys judges what MULTI queues. A
+ * node that loads can forward, so it answers PING, with which many clients begin. */
+static bool ignores_state(const struct worker *worker, const struct connection *connection,
+                          const struct request *request) {
+    const struct node *node = worker->node;
+    if (!request->is_for_node) {
+        return false;
+    }
+    const struct command *row = request->command->command;
+    const bool is_of_connection =
+        (row->categories & CATEGORY_CONNECTION) != 0 && (row->flags & COMMAND_FAST) != 0;
+    return request_is_queued(connection, request) ||
+           (node_state(node)->busy_error == NULL &&
+            (is_failed_exec(connection, request) ||
+             (node_is_led(node) && (row->flags & (COMMAND_WRITE | COMMAND_READONLY)) == 0) ||
+             (node_has_flag(node, NODE_IS_LOADING) && is_of_connection)));
+}
+
+/* Makes a request wait while a transaction over shards has pinned one of its slots. A replica
+ * without a lease promises no order, so it holds nothing. PIN also waits for a hand-over, and for a
+ * move that holds writes, and takes no slot that CLUSTER SETSLOT has marked. While a release of
+ * slots is pending, PIN neither takes these slots nor reserves the shard. */
+static enum admission for_pins(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    struct connection *connection = applicant->connection;
+    const struct request *request = applicant->request;
+    const struct cluster *cluster = worker->node->cluster;
+    const bool has_pins = pins_any(worker->node->keyspace->pins);
+    if (applicant->context == WOKEN) {
+        return hold_if(
+            has_pins && pin_waits_bar(worker->node, NULL, applicant->database, applicant->command),
+            applicant, HOLD_PINS);
+    }
+    if (cluster == NULL || request->is_for_node ||
+        !(has_pins || request->is_step || request->awaits_pins)) {
+        return ADMISSION_GRANTED;
+    }
+    const bool will_pin = request->is_step && remote_step_of(connection).will_pin;
+    const struct pin_slots slots =
+        will_pin ? pin_waits_check_slots(connection) : (struct pin_slots){.is_held = false};
+    if (will_pin && cluster->holds_pins_back) {
+        return held_for(worker, HOLD_HANDOVER);
+    }
+    if (slots.is_held) {
+        return held_for(worker, HOLD_SLOT);
+    }
+    if (slots.is_marked) {
+        return refuse(applicant, SLOT_IS_MIGRATING);
+    }
+    if (request_is_queued(connection, request) || !(will_pin || request->awaits_pins || has_pins) ||
+        !(cluster->is_primary || cluster_reads_under_lease(cluster))) {
+        return ADMISSION_GRANTED;
+    }
+    const enum pin_wait wait = pin_waits_admit(worker, connection, request, will_pin);
+    if (wait == PIN_WAIT_IS_TOO_LONG) {
+        return refuse(applicant, PIN_WAITS_TOO_LONG);
+    }
+    /* A reservation blocks CLUSTER SETSLOT. New ones are refused while that command waits, so that
+     * they cannot starve it. */
+    if (will_pin && request->needs_shard && atomic_load(&cluster->has_pending_release)) {
+        return refuse(applicant, SLOT_IS_MIGRATING);
+    }
+    if (will_pin && request->needs_shard && cluster->holds.strongest >= SLOT_HOLD_WRITES) {
+        return held_for(worker, HOLD_SLOT);
+    }
+    return wait == PIN_WAIT_NONE ? ADMISSION_GRANTED : held_for(worker, HOLD_PINS);
+}
+
+/* CLIENT PAUSE holds writes, or all commands. */
+static enum admission for_pause(const struct applicant *applicant) {
+    const struct worker *worker = applicant->worker;
+    const bool waits = applicant->context == WOKEN
+                           ? worker->is_paused &&
+                                 is_paused_for(worker, applicant->command->command->command->flags)
+                           : is_suspended(worker, applicant->connection, applicant->request);
+    return waits ? ADMISSION_SUSPENDED : ADMISSION_GRANTED;
+}
+
+/* The pause of an entry node or a delegate comes before the slots, because its request may be for
+ * another shard. */
+static enum admission for_entry_pause(const struct applicant *applicant) {
+    const struct connection *connection = applicant->connection;
+    const bool is_entry = connection->face == FACE_STANDALONE ||
+                          (connection->face == FACE_TUNNEL && connection->forwarder != NULL &&
+                           !applicant->request->is_step);
+    return is_entry && applicant->worker->node->cluster != NULL && !applicant->request->is_for_node
+               ? for_pause(applicant)
+               : ADMISSION_GRANTED;
+}
+
+/* Nothing may refuse a request that has begun: a gather, a transaction that another node has run,
+ * a committed override, or a cross-shard step that has its pins or comes from a resolver. */
+static enum admission for_begun(const struct applicant *applicant) {
+    const struct worker *worker = applicant->worker;
+    const struct connection *connection = applicant->connection;
+    const struct request *request = applicant->request;
+    const bool is_committed = connection->gather.store_count != 0 ||
+                              connection_has_exec_answers(connection) ||
+                              connection->has_override_plan;
+    if (LIKELY(!is_committed &&
+               (!request->is_step || remote_step_of(connection).needs_admission))) {
+        return ADMISSION_GRANTED;
+    }
+    if (node_state(worker->node)->busy_error != NULL) {
+        return held_for(applicant->worker, HOLD_SCRIPT);
+    }
+    return !is_committed && (is_suspended(worker, connection, request) ||
+                             (worker->is_paused && remote_step_of(connection).writes_records))
+               ? ADMISSION_SUSPENDED
+               : ADMISSION_EXEMPT;
+}
+
+/* A Sentinel answers whatever the state of the data is. Only a busy script keeps the commands from
+ * running that need a stop or wait for the cluster. */
+static enum admission for_sentinel(const struct applicant *applicant) {
+    const bool runs = applicant->connection->face == FACE_SENTINEL &&
+                      (node_state(applicant->worker->node)->busy_error == NULL ||
+                       (applicant->request->command->command->flags &
+                        (COMMAND_ALL_WORKERS | COMMAND_WAITS)) == 0);
+    return runs ? ADMISSION_EXEMPT : ADMISSION_GRANTED;
+}
+
+/* Holds or refuses a request until the node has the cluster's users: startup_logins.h. */
+static enum admission for_cluster_users(const struct applicant *applicant) {
+    const struct node *node = applicant->worker->node;
+    const struct command_entry *entry = applicant->request->command;
+    if (LIKELY(!startup_logins_are_provisional(node)) || entry == NULL ||
+        startup_logins_allow(applicant->connection, entry)) {
+        return ADMISSION_GRANTED;
+    }
+    return node_has_flag(node, NODE_AWAITS_USERS) ? held_for(applicant->worker, HOLD_USERS)
+                                                  : refuse(applicant, STARTUP_LOGINS_ERROR);
+}
+
+/* Whether the node's state counts for the request. */
+static bool meets_state(const struct applicant *applicant) {
+    return admission_may_refuse(applicant->worker) &&
+           !ignores_state(applicant->worker, applicant->connection, applicant->request);
+}
+
+/* While a script is busy, a few commands run regardless, and all others are refused. */
+static enum admission for_busy_script(const struct applicant *applicant) {
+    const char *error = node_state(applicant->worker->node)->busy_error;
+    if (LIKELY(error == NULL) || !meets_state(applicant)) {
+        return ADMISSION_GRANTED;
+    }
+    return has_need(applicant->connection, applicant->request->command, NEED_IDLE)
+               ? refuse(applicant, error)
+               : ADMISSION_EXEMPT;
+}
+
+/* Startup is usually short, so early requests wait for its end instead of being refused. */
+static enum admission for_loading(const struct applicant *applicant) {
+    const struct node *node = applicant->worker->node;
+    const bool waits = node_has_flag(node, NODE_IS_LOADING) && meets_state(applicant) &&
+                       (applicant->request->command->command->flags & COMMAND_LOADING) == 0 &&
+                       clock_monotonic_us() < node_state(node)->loading_refuses_from_us;
+    return hold_if(waits, applicant, HOLD_LOADING);
+}
+
+/* A primary in a cluster serves data only under its lease. */
+static enum admission for_lease(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    const struct request *request = applicant->request;
+    if (applicant->context == WOKEN || !worker->lacks_lease) {
+        return hold_if(worker->lacks_lease, applicant, HOLD_LEASE);
+    }
+    return !request->is_for_node && asks_for_lease(applicant->connection, request->command) &&
+                   !node_has_flag(worker->node, NODE_IS_LOADING)
+               ? without_lease(worker, applicant->connection, request->command)
+               : ADMISSION_GRANTED;
+}
+
+/* Applies refuse_for_state(), and notes the result for the scripts of a transaction. */
+static enum admission for_state(const struct applicant *applicant) {
+    struct connection *connection = applicant->connection;
+    connection->has_write_permit = false;
+    if (!meets_state(applicant)) {
+        return ADMISSION_GRANTED;
+    }
+    const unsigned flags = refusal_flags_of(applicant->worker, connection, applicant->request);
+    if (refuse_for_state(applicant->worker, connection, applicant->request->command, flags)) {
+        return ADMISSION_REFUSED;
+    }
+    connection->has_write_permit = (flags & COMMAND_WRITE) != 0;
+    return ADMISSION_GRANTED;
+}
+
+/* A blocked write stays blocked while the WAL takes nothing. A former primary of a cluster keeps it
+ * until a map names the successor. */
+static enum admission for_woken_write(const struct applicant *applicant) {
+    const struct worker *worker = applicant->worker;
+    const bool has_made_way = worker->node->cluster != NULL && node_state(worker->node)->is_replica;
+    const bool writes = (applicant->command->command->command->flags & WRITES) != 0;
+    return hold_if(writes && (worker->log_has_failed || has_made_way), applicant, HOLD_LOG_SPACE);
+}
+
+/* A write waits for a key that MIGRATE or a long RESTORE holds. */
+static enum admission for_held_keys(const struct applicant *applicant) {
+    const struct node *node = applicant->worker->node;
+    const bool waits =
+        key_holds_any(node) &&
+        (applicant->context == WOKEN
+             ? key_holds_has(node, applicant->command)
+             : meets_state(applicant) &&
+                   key_holds_wait(node, applicant->connection, applicant->request) &&
+                   !long_restore_has_begun(applicant->connection, applicant->request));
+    return hold_if(waits, applicant, HOLD_KEY);
+}
+
+/* ---- what the run needs ---- */
+
+/* The request goes to the worker of a busy store, or waits for that store here. */
+static enum admission for_route(const struct applicant *applicant) {
+    const enum route_kind kind = applicant->route->kind;
+    return kind == ROUTE_TRAVEL ? ADMISSION_TRAVELS
+                                : hold_if(kind == ROUTE_WAIT, applicant, HOLD_STORE);
+}
+
+/* A full server refuses to queue only commands that need memory, as it does outside of MULTI.
+ * client-query-buffer-limit bounds the queue itself. */
+static enum admission for_queue(const struct applicant *applicant) {
+    const struct request *request = applicant->request;
+    if ((request->command->command->flags & COMMAND_NO_MULTI) != 0) {
+        return refuse(applicant, "ERR Command not allowed inside a transaction");
+    }
+    const bool is_refused =
+        !request->is_for_node && UNLIKELY(worker_make_room(applicant->worker) == REMOVAL_NO_ROOM) &&
+        (flags_of(applicant->worker, applicant->connection, request) & COMMAND_DENY_OOM) != 0;
+    return is_refused ? refuse(applicant, ADMISSION_OUT_OF_MEMORY) : ADMISSION_GRANTED;
+}
+
+/* EXEC: what its commands want of the cluster's map is settled before they run, so that a stop does
+ * not wait for it. False: it is not yet. */
+static bool plan_queue(struct worker *worker, struct connection *connection) {
+    const struct node *node = worker->node;
+    if (connection->plan == NULL) {
+        if (node->plan_queue == NULL || !connection_in_multi(connection) ||
+            connection->transaction->is_aborted ||
+            !transaction_has_rule(connection, RULE_CHANGES_MAP)) {
+            return true;
+        }
+        connection->plan = node->plan_queue(worker, connection);
+    }
+    return connection->plan->kind->is_there(connection, connection->plan);
+}
+
+/* Commits the overrides that a command or EXEC changes, before it runs. Returns false until the
+ * cluster has answered. */
+static bool plan_overrides(struct worker *worker, struct connection *connection,
+                           const struct request *request) {
+    const struct node *node = worker->node;
+    if (connection->plan == NULL && node->plan_overrides != NULL) {
+        const struct queued_command command = request_command(connection, request);
+        const struct transaction *queue = connection->transaction;
+        if (!connection_in_multi(connection)) {
+            connection->plan = node->plan_overrides(worker, connection, &command, 1);
+        } else if (node->cluster->shares_config && !queue->is_aborted && !queue->has_lost_watch) {
+            connection->plan =
+                node->plan_overrides(worker, connection, queue->commands, queue->commands_count);
+        }
+        connection->has_override_plan = connection->plan != NULL;
+    }
+    return connection->plan == NULL ||
+           connection->plan->kind->is_there(connection, connection->plan);
+}
+
+/* A request that changes overrides or the topology waits until the cluster has committed that. */
+static enum admission for_plan(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    struct connection *connection = applicant->connection;
+    const struct request *request = applicant->request;
+    const bool waits =
+        (request->command->command->rules & (RULE_RUNS_QUEUE | RULE_CHANGES_CONFIG)) != 0 &&
+        !(plan_overrides(worker, connection, request) && plan_queue(worker, connection));
+    return hold_if(waits, applicant, HOLD_PLAN);
+}
+
+/* Whether the request has a script that must wait for eviction or spilling, like any write. A
+ * running script cannot wait, so scripts could otherwise add keys faster than ticks evict them. */
+static bool script_needs_room(const struct node *node, const struct connection *connection,
+                              const struct request *request, unsigned flags) {
+    return (flags & WRITES) != 0 && !node_is_read_only(node) &&
+           transaction_runs_script(connection, request->command->command);
+}
+
+/* Decides on a request for which worker_make_room() has not found free memory. */
+__attribute__((noinline)) static enum admission at_maxmemory(struct worker *worker,
+                                                             struct connection *connection,
+                                                             const struct request *request,
+                                                             enum removal_room room) {
+    if (is_failed_exec(connection, request) ||
+        (request->is_step && !remote_step_of(connection).needs_admission)) {
+        return ADMISSION_GRANTED;
+    }
+    const unsigned flags = refusal_flags_of(worker, connection, request);
+    if ((flags & COMMAND_DENY_OOM) == 0) {
+        /* A message can be copied to many subscribers, so publishers must not outrun eviction. */
+        const bool may_publish = (flags & COMMAND_MAY_REPLICATE) != 0 && !request->is_step;
+        if (room == REMOVAL_ROOM_COMES &&
+            script_needs_room(worker->node, connection, request, flags)) {
+            return held_for(worker, HOLD_MEMORY);
+        }
+        const bool waits =
+            room == REMOVAL_ROOM_COMES && may_publish && overflow_urgent_bytes(worker->node) > 0;
+        return waits ? held_for(worker, HOLD_PUBLISH) : ADMISSION_GRANTED;
+    }
+    if (room == REMOVAL_ROOM_COMES) {
+        return compressing_exempts(worker, connection, request) ? ADMISSION_GRANTED
+                                                                : held_for(worker, HOLD_MEMORY);
+    }
+    /* A RESTORE that has begun is not refused for the memory that it has taken itself. */
+    if (long_restore_has_begun(connection, request)) {
+        return ADMISSION_GRANTED;
+    }
+    admission_reject(worker, connection, request->command, ADMISSION_OUT_OF_MEMORY);
+    return ADMISSION_REFUSED;
+}
+
+/* Evicts or spills before any command. Only a command that can take more memory is refused. A
+ * request for which the other workers stand still has waited before, and is not held again. */
+static enum admission for_memory(const struct applicant *applicant) {
+    const enum removal_room room = worker_make_room(applicant->worker);
+    applicant->connection->had_memory = room != REMOVAL_NO_ROOM;
+    if (LIKELY(room == REMOVAL_ROOM)) {
+        return ADMISSION_GRANTED;
+    }
+    const enum admission admission =
+        at_maxmemory(applicant->worker, applicant->connection, applicant->request, room);
+    return admission == ADMISSION_HELD && applicant->is_stopped ? ADMISSION_GRANTED : admission;
+}
+
+/* A request that concerns the whole node or shard waits for a stop. */
+static enum admission for_stop(const struct applicant *applicant) {
+    const bool stops = applicant->route->kind == ROUTE_STOP ||
+                       (applicant->request->needs_shard && !worker_is_alone(applicant->worker));
+    return stops ? ADMISSION_STOPS : ADMISSION_GRANTED;
+}
+
+/* Has the next request's values read from the disk, and checks that they fit in memory. */
+__attribute__((noinline)) static enum admission
+prepare_values(struct worker *worker, struct connection *connection, bool is_stopped) {
+    bool is_cold = false;
+    const enum dispatch_outcome outcome =
+        worker->may_fetch ? fetching_prepare(worker, connection, is_stopped, &is_cold)
+                          : DISPATCH_DONE;
+    if (outcome != DISPATCH_DONE) {
+        return outcome == DISPATCH_FETCH ? ADMISSION_FETCHES : held_for(worker, HOLD_MEMORY);
+    }
+    const struct queued_command command = request_command(connection, next_request(connection));
+    return (!worker->may_expand && !is_cold) || expansion_admit(worker, connection, &command)
+               ? ADMISSION_GRANTED
+               : ADMISSION_REFUSED;
+}
+
+/* This row follows for_memory(), which may compress or spill. A read in steps checks each key
+ * itself. */
+static enum admission for_cold_values(const struct applicant *applicant) {
+    return applicant->route->kind == ROUTE_IN_STEPS
+               ? ADMISSION_GRANTED
+               : prepare_values(applicant->worker, applicant->connection, applicant->is_stopped);
+}
+
+/* KEYS waits while its worker has too many unfinished ones. */
+static enum admission for_keys_reads(const struct applicant *applicant) {
+    return hold_if(long_reads_hold(applicant->connection), applicant, HOLD_KEYS_READ);
+}
+
+bool admission_takes_token(const struct worker *worker, const struct connection *connection,
+                           const struct request *request) {
+    return (request->command->command->rules & RULE_RUNS_QUEUE) != 0 && !worker_is_alone(worker) &&
+           (transaction_has_rule(connection, RULE_RUNS_SCRIPT) ||
+            (request->is_step && remote_step_of(connection).will_pin));
+}
+
+/* EXEC with a script, and PIN, take the write token. So this row must be the last one. */
+static enum admission for_write_token(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    struct connection *connection = applicant->connection;
+    if (!admission_takes_token(worker, connection, applicant->request)) {
+        return ADMISSION_GRANTED;
+    }
+    if (worker->node->cluster != NULL && script_needs_of_queue(worker, connection).stop) {
+        return ADMISSION_STOPS;
+    }
+    if (!write_token_take(worker)) {
+        /* The holder may become busy, and the request is then answered with BUSY. */
+        next_request(connection)->awaits_store = true;
+        return held_for(worker, HOLD_TOKEN);
+    }
+    if (pin_waits_is_overtaken(worker, connection)) {
+        write_token_give_back(worker);
+        return ADMISSION_STOPS;
+    }
+    return ADMISSION_GRANTED;
+}
+
+/* ---- commands of scripts ---- */
+
+bool admission_script_lacks_memory(struct worker *worker, const struct connection *connection) {
+    return worker_make_room(worker) == REMOVAL_NO_ROOM &&
+           !((connection->flags & CONNECTION_IN_EXEC) != 0 && connection->had_memory) &&
+           !remote_step_of(connection).runs_part;
+}
+
+/* Applies refuse_for_state() to a command of a script that has not written yet, unless a refusal
+ * would split the transaction around the script. */
+static enum admission for_script_state(const struct applicant *applicant) {
+    struct worker *worker = applicant->worker;
+    struct connection *connection = applicant->connection;
+    const struct command_entry *entry = applicant->command->command;
+    if (LIKELY(!admission_may_refuse(worker)) || applicant->script->has_written) {
+        return ADMISSION_GRANTED;
+    }
+    const bool has_permit = (connection->flags & CONNECTION_IN_EXEC) != 0 &&
+                            connection->has_write_permit && !node_is_led(worker->node);
+    if (has_permit || remote_step_of(connection).runs_part) {
+        return ADMISSION_GRANTED;
+    }
+    if (refuse_for_state(worker, connection, entry, entry->command->flags)) {
+        return ADMISSION_REFUSED;
+    }
+    connection->has_write_permit |= (entry->command->flags & COMMAND_WRITE) != 0;
+    return ADMISSION_GRANTED;
+}
+
+/* Only the first write of a script is refused for lack of memory. */
+static enum admission for_script_memory(const struct applicant *applicant) {
+    const bool is_refused = (applicant->command->command->command->flags & COMMAND_DENY_OOM) != 0 &&
+                            !applicant->script->allows_oom && !applicant->script->has_written &&
+                            admission_script_lacks_memory(applicant->worker, applicant->connection);
+    return is_refused ? refuse(applicant, ADMISSION_OUT_OF_MEMORY) : ADMISSION_GRANTED;
+}
+
+/* The script's keys must be served here, and not be locked. Its request has waited for the locks,
+ * unless the script only reads, an earlier version prepared this part, or the source hides what the
+ * script does. */
+static enum admission for_script_slots(const struct applicant *applicant) {
+    const struct node *node = applicant->worker->node;
+    const struct connection *connection = applicant->connection;
+    if (node->cluster == NULL) {
+        return ADMISSION_GRANTED;
+    }
+    if (pins_any(node->keyspace->pins) && node->cluster->is_primary &&
+        pin_waits_bar(node, connection, connection->database, applicant->command)) {
+        return refuse(applicant,
+                      "PINNED The script accessed a key that is not declared in KEYS and is "
+                      "currently locked by a cross-shard transaction");
+    }
+    struct buffer text = BUFFER_EMPTY;
+    const char *error = cluster_refuses_script(applicant->worker, connection, applicant->command,
+                                               applicant->script, &text);
+    if (LIKELY(error == NULL)) {
+        return ADMISSION_GRANTED;
+    }
+    refuse(applicant, error);
+    buffer_free(&text);
+    return ADMISSION_REFUSED;
+}
+
+/* ---- the ladder ---- */
+
+#define CLIENT (REQUEST | QUEUED)
+
+/* Every reason to refuse or hold a command, in the order in which they are checked. The first
+ * answer other than ADMISSION_GRANTED decides. The activity bits spare CLIENT and FORWARDED the
+ * rows that cannot apply. The other contexts climb all their rows. */
+static const struct row {
+    enum admission (*check)(const struct applicant *applicant);
+    unsigned activity; /* enum activity */
+    unsigned contexts; /* enum context */
+} ladder[] = {
+    /* clang-format off */
+    /* Backlogs. */
+    {for_ready_keys,      ACTIVE_BACKLOG,                  CLIENT},
+    {for_client_eviction, 0,                               STOPPED},
+    {for_unread_replies,  ACTIVE_BACKLOG,                  CLIENT},
+    {for_large_replies,   ACTIVE_BACKLOG,                  CLIENT | STOPPED},
+    {for_unsent_pushes,   ACTIVE_BACKLOG,                  CLIENT},
+    {for_log_space,       ACTIVE_BACKLOG,                  CLIENT},
+    {for_write_pacing,    ACTIVE_BACKLOG,                  CLIENT},
+    {for_snapshot,        ACTIVE_BACKLOG,                  CLIENT | STOPPED},
+    /* These rows check the client's login and permissions, and the command itself. */
+    {for_begun,           ACTIVE_COMMAND,                  CLIENT},
+    {for_cluster_users,   ACTIVE_COMMAND | ACTIVE_CLIENT | ACTIVE_STATE, CLIENT},
+    {for_command,         ACTIVE_COMMAND,                  CLIENT},
+    {for_sentinel_login,  ACTIVE_COMMAND,                  CLIENT},
+    {for_user,            ACTIVE_CLIENT,                   CLIENT | FORWARDED},
+    {for_listener,        ACTIVE_CLIENT,                   CLIENT | FORWARDED},
+    {for_sentinel,        ACTIVE_COMMAND,                  CLIENT},
+    /* The slots, in a cluster. */
+    {for_entry_pause,     ACTIVE_PAUSE,                    CLIENT},
+    {for_moves,           ACTIVE_MOVES,                    CLIENT | WOKEN},
+    {for_slots,           ACTIVE_SLOTS,                    CLIENT},
+    {for_pins,            ACTIVE_COMMAND | ACTIVE_PINS,    CLIENT | WOKEN},
+    /* The state of the node. */
+    {for_pause,           ACTIVE_PAUSE,                    CLIENT | WOKEN | FORWARDED},
+    {for_busy_script,     ACTIVE_STATE,                    CLIENT},
+    {for_loading,         ACTIVE_STATE,                    CLIENT},
+    {for_lease,           ACTIVE_STATE,                    CLIENT | WOKEN},
+    {for_state,           ACTIVE_COMMAND | ACTIVE_STATE,   CLIENT},
+    {for_woken_write,     0,                               WOKEN},
+    {for_held_keys,       ACTIVE_STATE,                    REQUEST | WOKEN},
+    {for_script_state,    0,                               SCRIPT},
+    {for_script_memory,   0,                               SCRIPT},
+    {for_script_slots,    0,                               SCRIPT},
+    {for_features,        ACTIVE_COMMAND | ACTIVE_FEATURES | ACTIVE_SLOTS, CLIENT | SCRIPT},
+    /* These rows obtain the resources for running the command, such as stores and memory. */
+    {for_route,           ACTIVE_ROUTE,                    BINDS | CLIENT},
+    {for_queue,           ACTIVE_MULTI,                    BINDS | QUEUED},
+    {for_plan,            ACTIVE_COMMAND,                  BINDS | REQUEST},
+    {for_memory,          ACTIVE_COMMAND | ACTIVE_MEMORY,  BINDS | REQUEST},
+    {for_stop,            ACTIVE_COMMAND | ACTIVE_ROUTE,   BINDS | REQUEST},
+    {for_cold_values,     ACTIVE_COLD,                     BINDS | REQUEST},
+    {for_keys_reads,      ACTIVE_COMMAND,                  BINDS | REQUEST | RETRIED},
+    {for_write_token,     ACTIVE_COMMAND,                  BINDS | REQUEST},
+    /* clang-format on */
+};
+
+#define ROWS (sizeof(ladder) / sizeof(ladder[0]))
+
+/* Applies one row, unless an earlier one has decided. Returns the answer so far. */
+__attribute__((always_inline)) static inline enum admission
+step(size_t index, enum admission before, const struct applicant applicant,
+     const struct applicant *shown, unsigned bits) {
+    if (index >= ROWS) {
+        return before;
+    }
+    const struct row *row = &ladder[index];
+    const bool is_open = LIKELY(before == ADMISSION_GRANTED) ||
+                         (before == ADMISSION_EXEMPT && (row->contexts & BINDS) != 0);
+    if (!is_open || (row->contexts & applicant.context) == 0) {
+        return before;
+    }
+    const unsigned asked = row->activity & bits;
+    if ((applicant.context & (CLIENT | FORWARDED)) != 0 && (asked & applicant.command_bit) == 0 &&
+        !admission_is_active(asked & ~(unsigned)ACTIVE_COMMAND, applicant.worker,
+                             applicant.connection, applicant.request, applicant.route)) {
+        return before;
+    }
+    const enum admission admission = row->check(shown);
+    return LIKELY(admission == ADMISSION_GRANTED) ? before : admission;
+}
+
+/* Constant indexes let the compiler drop the rows of other contexts, and inline the rest into a
+ * caller with `flatten`. An unrolled loop calls each row, which makes PING a third slower. */
+#define STEPS_4(step, first) step(first) step((first) + 1) step((first) + 2) step((first) + 3)
+#define STEPS_16(step, first)                                                                      \
+    STEPS_4(step, first)                                                                           \
+    STEPS_4(step, (first) + 4) STEPS_4(step, (first) + 8) STEPS_4(step, (first) + 12)
+_Static_assert(ROWS <= 64, "climb() must reach every row");
+
+/* Runs the checks of the applicant's context in order. For CLIENT and FORWARDED, only the activity
+ * bits in `bits` count. The applicant is a copy, so the compiler can treat its context as fixed. */
+__attribute__((always_inline)) static inline enum admission climb(struct applicant applicant,
+                                                                  unsigned bits) {
+    if ((applicant.context & (CLIENT | FORWARDED)) != 0 &&
+        admission_is_active(bits & ACTIVE_COMMAND, applicant.worker, applicant.connection,
+                            applicant.request, applicant.route)) {
+        applicant.command_bit = ACTIVE_COMMAND;
+    }
+    const struct applicant shown = applicant;
+    enum admission admission = ADMISSION_GRANTED;
+#define STEP(index) admission = step((index), admission, applicant, &shown, bits);
+    STEPS_16(STEP, 0)
+    STEPS_16(STEP, 16)
+    STEPS_16(STEP, 32)
+    STEPS_16(STEP, 48)
+#undef STEP
+    return admission == ADMISSION_EXEMPT ? ADMISSION_GRANTED : admission;
+}
+
+/* Returns REQUEST or QUEUED. */
+static inline enum context context_of(const struct connection *connection,
+                                      const struct request *request) {
+    return request->command != NULL && request_is_queued(connection, request) ? QUEUED : REQUEST;
+}
+
+/* Whether the connection's next request, or the queue before it, may have effects. A script always
+ * may. */
+static bool has_effects(const struct worker *worker, const struct connection *connection) {
+    const struct command_entry *entry = next_request(connection)->command;
+    return entry != NULL &&
+           ((needs_access(entry->command, entry->command->flags) & ACCESS_EFFECTS) != 0 ||
+            (entry->command->session != NULL &&
+             (transaction_needs(worker, connection).access & ACCESS_EFFECTS) != 0));
+}
+
+__attribute__((flatten)) bool admission_holds_for_backlog(struct worker *worker,
+                                                          struct connection *connection,
+                                                          const struct route *route) {
+    const struct request *request = next_request(connection);
+    return climb((struct applicant){.context = context_of(connection, request),
+                                    .has_effects = has_effects(worker, connection),
+                                    .worker = worker,
+                                    .connection = connection,
+                                    .request = request,
+                                    .route = route},
+                 ACTIVE_BACKLOG) != ADMISSION_GRANTED;
+}
+
+bool admission_holds_in_stop(struct worker *worker, struct connection *connection) {
+    return climb((struct applicant){.context = STOPPED,
+                                    .has_effects = has_effects(worker, connection),
+                                    .worker = worker,
+                                    .connection = connection,
+                                    .request = next_request(connection)},
+                 0) != ADMISSION_GRANTED;
+}
+
+bool admission_holds_retry(struct worker *worker, struct connection *connection) {
+    return climb((struct applicant){.context = RETRIED,
+                                    .worker = worker,
+                                    .connection = connection,
+                                    .request = next_request(connection)},
+                 0) != ADMISSION_GRANTED;
+}
+
+__attribute__((flatten)) enum admission
+admission_decide(struct worker *worker, struct connection *connection,
+                 const struct request *request, const struct route *route, bool is_stopped) {
+    return climb((struct applicant){.context = context_of(connection, request),
+                                    .is_stopped = is_stopped,
+                                    .worker = worker,
+                                    .connection = connection,
+                                    .request = request,
+                                    .route = route},
+                 ~(unsigned)ACTIVE_BACKLOG);
+}
+
+__attribute__((flatten)) enum admission
+admission_decide_plain(struct worker *worker, struct connection *connection,
+                       const struct request *request, const struct route *route, bool is_stopped) {
+    return climb((struct applicant){.context = REQUEST,
+                                    .is_stopped = is_stopped,
+                                    .worker = worker,
+                                    .connection = connection,
+                                    .request = request,
+                                    .route = route},
+                 ACTIVE_IN_SHORTCUT);
+}
+
+/* The casts here and in admission_may_serve() are safe, because these contexts write nothing. */
+__attribute__((flatten)) bool admission_lets_leave(const struct worker *worker,
+                                                   const struct connection *connection,
+                                                   const struct request *request) {
+    const struct command_entry *entry = request->command;
+    if (entry == NULL || !command_arity_fits(entry->command, request->args_count) ||
+        UNLIKELY(connection->has_override_plan || startup_logins_are_provisional(worker->node))) {
+        return false;
+    }
+    return connection_has_exec_answers(connection) ||
+           climb((struct applicant){.context = FORWARDED,
+                                    .worker = (struct worker *)(uintptr_t)worker,
+                                    .connection = (struct connection *)(uintptr_t)connection,
+                                    .request = request},
+                 ~0U) == ADMISSION_GRANTED;
+}
+
+bool admission_may_serve(const struct worker *worker, uint32_t database,
+                         const struct queued_command *command) {
+    return climb((struct applicant){.context = WOKEN,
+                                    .worker = (struct worker *)(uintptr_t)worker,
+                                    .command = command,
+                                    .database = database},
+                 0) == ADMISSION_GRANTED;
+}
+
+__attribute__((flatten)) bool admission_for_script(struct worker *worker,
+                                                   struct connection *connection,
+                                                   const struct queued_command *command,
+                                                   const struct script_admission *script) {
+    return climb((struct applicant){.context = SCRIPT,
+                                    .worker = worker,
+                                    .connection = connection,
+                                    .command = command,
+                                    .script = script},
+                 0) == ADMISSION_GRANTED;
+}

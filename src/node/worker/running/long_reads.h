@@ -1,0 +1,42 @@
+/* Long reads: connections that wait for the rest of a reply (core/commands/long_read/README.md).
+ *
+ *  1. The command takes effect when it first runs. Admission, the lease, tracking, MONITOR and the
+ *     WAL offset that the reply waits for all belong to that time.
+ *  2. The connection then blocks as for a job (blocking.h). Its earlier replies leave as usual. Its
+ *     pushes are deferred, so an invalidation follows the reply that it outdates.
+ *  3. Each worker advances the reads in its own store in turn, for a fixed time in each tick.
+ *  4. Statistics and SLOWLOG count the command at its end, with the time of all its steps.
+ *  5. Only a few KEYS commands of each worker's connections are open at once. Others wait to begin.
+ *  6. During an overflow (connection/overflow.h), each store advances only its oldest read, and all
+ *     reads may pause (connection/large_replies.h).
+ */
+#ifndef TARN_WORKER_LONG_READS_H
+#define TARN_WORKER_LONG_READS_H
+
+#include "core/commands/long_read/long_read.h"
+#include "node/worker/state/worker.h"
+
+extern const struct read_limits long_reads_limits;
+/* Returns the limits for the connection's read during an overflow. */
+const struct read_limits *long_reads_overflow_limits(const struct connection *connection);
+
+/* Whether the connection's next request must be held under rule 5. */
+bool long_reads_hold(struct connection *connection);
+/* Blocks the connection until connection.long_read is done. The command's reply began at the mark,
+ * and is taken out of the output. The worker still has the command's stores. */
+void long_reads_begin(struct worker *worker, struct connection *connection,
+                      const struct queued_command *command, struct reply_mark mark);
+
+/* Wakes the workers of the usable stores that have open reads. */
+void long_reads_schedule(const struct worker *worker);
+/* Advances the reads in the worker's own store, which is locked and has at least one. */
+void long_reads_step(struct worker *worker);
+/* Stops or resumes these steps in all stores, for tests. Under a stop. */
+void long_reads_pause(const struct worker *worker, bool is_paused);
+
+/* Returns the memory of the connection's unfinished reply. */
+static inline size_t long_reads_bytes(const struct connection *connection) {
+    return connection->long_read == NULL ? 0 : long_read_bytes(connection->long_read);
+}
+
+#endif

@@ -1,0 +1,159 @@
+#include "node/worker/running/mail.h"
+
+#include "base/units.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/pubsub/notices.h"
+#include "node/worker/running/blocking.h"
+#include "node/worker/running/look_ahead.h"
+#include "node/worker/state/cluster.h"
+#include "node/worker/state/worker.h"
+
+void worker_post(struct worker *worker, struct post *post) {
+    if (mailbox_push(&worker->mailbox, &post->mail)) {
+        loop_wake(worker->loop);
+    }
+}
+
+void worker_post_to_store(struct worker *worker, struct post *post) {
+    if (mailbox_push(&worker->store_posts, &post->mail)) {
+        worker_ask_chores(worker);
+    }
+}
+
+/* Timer callback: makes the next tick do the housekeeping of the worker's store. */
+static void chores_are_due(void *context) {
+    struct worker *worker = context;
+    atomic_store(&worker->has_chores, true);
+}
+
+void worker_ask_chores_in(struct worker *worker, struct loop_timer *timer, uint64_t wait_ms) {
+    if (!loop_timer_is_running(timer)) {
+        loop_timer_start(worker->loop, timer, wait_ms, 0, chores_are_due, worker);
+    }
+}
+
+/* It is home: its next request runs, unless the last one is blocked. */
+static void arrive(struct worker *worker, struct connection *connection) {
+    connection_arrived(connection);
+    if (UNLIKELY(connection->blocked != NULL)) {
+        blocking_arrive(connection);
+    } else {
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+    }
+}
+
+void mail_send(struct worker *worker, struct connection *connection, uint32_t target) {
+    if (connection->home == worker) {
+        if (target != worker->index) {
+            connection_leave(connection);
+        } else if (connection->is_away) {
+            arrive(worker, connection);
+            return;
+        }
+    }
+    if (target == worker->index) {
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+    } else {
+        connection_move(connection, CONNECTION_LEAVING, &worker->leaving[target]);
+        worker->has_leaving = true;
+    }
+}
+
+/* What travellers bring lies in another core's cache: it is asked for all at once. */
+static void fetch_travellers(struct mailbox_node *first) {
+    for (struct mailbox_node *node = first; node != NULL; node = node->next) {
+        const char *connection = (const char *)MAILBOX_ENTRY(node, struct connection, mail);
+        for (size_t at = CACHE_LINE_BYTES; at < offsetof(struct connection, link);
+             at += CACHE_LINE_BYTES) {
+            __builtin_prefetch(connection + at);
+        }
+        __builtin_prefetch(MAILBOX_ENTRY(node, struct connection, mail)->requests);
+    }
+    for (struct mailbox_node *node = first; node != NULL; node = node->next) {
+        const struct connection *connection = MAILBOX_ENTRY(node, struct connection, mail);
+        const struct request_list *list = connection->requests;
+        __builtin_prefetch(connection->reply.buffer.bytes + connection->reply.buffer.length, 1);
+        if (list != NULL && list->next < list->count) {
+            __builtin_prefetch(&list->items[list->next]);
+            __builtin_prefetch(&list->items[list->next + 1]);
+            __builtin_prefetch(list->spans + list->items[list->next].args_at);
+            __builtin_prefetch(list->spans[list->items[list->next].args_at].bytes);
+        }
+    }
+}
+
+static void run_all(struct worker *worker, struct mailbox_node *first) {
+    for (struct mailbox_node *node = first; node != NULL;) {
+        struct post *post = MAILBOX_ENTRY(node, struct post, mail);
+        node = node->next;
+        post->run(worker, post);
+    }
+}
+
+/* Newcomers that came before a post are let in before it runs: CLIENT KILL finds them. */
+void mail_run_posts(struct worker *worker) {
+    struct mailbox_node *posts = mailbox_take_all(&worker->mailbox);
+    run_all(worker, mailbox_take_all(&worker->newcomers));
+    run_all(worker, posts);
+    gate_follow(worker);
+}
+
+void mail_run_store_posts(struct worker *worker) {
+    if (!mailbox_is_empty(&worker->store_posts)) {
+        run_all(worker, mailbox_take_all(&worker->store_posts));
+    }
+}
+
+void mail_receive_travellers(struct worker *worker) {
+    if (UNLIKELY(!mailbox_is_empty(&worker->newcomers))) {
+        run_all(worker, mailbox_take_all(&worker->newcomers));
+    }
+    if (mailbox_is_empty(&worker->travellers)) {
+        return;
+    }
+    struct mailbox_node *first = mailbox_take_all(&worker->travellers);
+    fetch_travellers(first);
+    for (struct mailbox_node *node = first; node != NULL;) {
+        struct connection *connection = MAILBOX_ENTRY(node, struct connection, mail);
+        node = node->next;
+        if (connection->home == worker) {
+            arrive(worker, connection);
+        } else {
+            connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+        }
+    }
+}
+
+void mail_receive_stage(struct worker *worker) {
+    /* Travellers first, since what they run here must not overtake the posts that left before
+     * them. */
+    mail_receive_travellers(worker);
+    notices_receive(worker);
+    if (UNLIKELY(!mailbox_is_empty(&worker->mailbox))) {
+        mail_run_posts(worker);
+    }
+}
+
+void mail_send_stage(struct worker *worker) {
+    if (!worker->has_leaving) {
+        return;
+    }
+    worker->has_leaving = false;
+    /* All notices first: a connection may go on from its next worker before this loop is
+     * through. */
+    notices_send(worker);
+    for (uint32_t i = 0; i < worker->node->worker_count; i++) {
+        struct worker *target = worker->node->workers[i];
+        bool must_wake = false;
+        while (!list_is_empty(&worker->leaving[i])) {
+            struct connection *connection =
+                connection_dequeue(&worker->leaving[i], CONNECTION_LEAVING, CONNECTION_TRAVELLING);
+            gate_carry(worker, connection);
+            cluster_may_leave(worker, connection); /* Else its home sees to it. */
+            must_wake |= mailbox_push(&target->travellers, &connection->mail);
+        }
+        if (must_wake) {
+            loop_wake(target->loop);
+        }
+    }
+}

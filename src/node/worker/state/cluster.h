@@ -1,0 +1,218 @@
+/* Cluster: what the workers of a node know of the cluster that it is in, and which requests they
+ * send elsewhere because of it: core/cluster/map/redirect.h decides.
+ *
+ * node->cluster is NULL on a node that is in none. What it holds changes under a stop of all
+ * workers, so it is read without a lock and is one state for everybody.
+ */
+#ifndef TARN_WORKER_CLUSTER_H
+#define TARN_WORKER_CLUSTER_H
+
+#include "base/io/machine_clock.h"
+#include "core/cluster/map/redirect.h"
+#include "core/execute/transaction.h"
+#include "node/worker/admission/pin_waits.h"
+#include "node/worker/admission/route.h"
+#include "node/worker/admission/slot_holds.h"
+#include "node/worker/request/databases.h"
+#include "node/worker/slots/slot_notices.h"
+#include "node/worker/state/worker.h"
+
+struct connectivity;
+struct read_leases;
+struct script_admission;
+struct script_evidence;
+
+struct cluster {
+    struct map *map;    /* borrowed */
+    uint16_t myself;    /* in it */
+    bool is_primary;    /* of its shard, as the map has it */
+    uint32_t quorum;    /* of the cluster's promise: replies wait for so many members at least */
+    bool is_released;   /* a former stand-in: the deletion of its copy can get no quorum */
+    bool serves_whole;  /* whole databases are served like plain slots */
+    bool shares_config; /* cluster-shared-config */
+    /* Returns the flags of the option with this name or alias, or 0. Any thread. */
+    unsigned (*option_flags)(struct span name);
+    struct database_set sharded; /* a copy of map->sharded, which saves requests an indirection */
+    struct anchor anchor;
+    struct slot_set plain;  /* slots that it serves to anybody while state.is_ok: see
+                              cluster_serves() */
+    struct slot_set whole;  /* slots of its shard that are not on their way: keyspace.h */
+    struct slot_set hidden; /* slots of other shards of which a move may have left keys here ... */
+    struct slot_set stale;  /* ... and those of them that no move is bringing: moved_slots.h */
+    uint32_t stale_seconds[SLOTS]; /* on `clock`: from then on a stale slot's keys are deleted */
+    uint64_t stale_index;          /* of the map that last added a stale slot */
+    /* Other shards' slots that may have keys only in this shard. No move may delete these keys
+     * until they are saved to a file (node/cluster/cluster_strays.h). */
+    struct slot_set unsaved;
+    bool cannot_save_strays; /* the last attempt failed, and the next one has not begun */
+    struct slot_holds holds;
+    struct pin_waits pin_waits;
+    int64_t pin_timeout_ms;  /* a pin without a record ends after so long without a step */
+    uint64_t link_extra_ms;  /* member_timing.extra_ms */
+    bool holds_pins_back;    /* a hand-over waits for the end of all pins, so PIN waits */
+    struct slot_set staying; /* whole slots that no move takes away: read leases are for them */
+    bool keeps_all_slots;    /* all slots of the shard are staying */
+    struct read_leases *read_leases; /* hot/read_leases.h */
+    /* The slots that the latest CLUSTER command wants to mark or give up. They cannot be
+     * locked while has_pending_release is set. The set changes only while workers are stopped. */
+    struct slot_set released;
+    atomic_bool has_pending_release;
+    /* Counts this process's maps from 1. map.index may repeat after CLUSTER OVERRIDE or a merge. */
+    uint64_t map_version;
+    struct redirect_state state;
+    enum map_endpoint endpoint; /* cluster-preferred-endpoint-type */
+    bool allows_cross_slot;     /* cluster-allow-cross-slot */
+    struct machine_clock clock; /* of leases; the cluster's thread steps it */
+    /* struct lease, written by any thread: until_ms before number. */
+    atomic_uint_least64_t lease_until_ms;
+    atomic_uint_least64_t lease_number;
+    atomic_uint_least64_t refuses_from_ms;
+    struct slot_notices notices;
+    struct connectivity *connectivity; /* node/forwarding/connectivity.h */
+    char *const *secret;               /* the option cluster-secret */
+    char *const *sentinel_password;    /* the option sentinel-requirepass */
+    struct script_evidence *evidence;  /* script_evidence.h */
+    /* For slots notes: notes.h. */
+    struct slot_set noted;                /* what the next note is to say */
+    struct database_set noted_databases;  /* likewise, of `sharded` */
+    atomic_bool is_noted;                 /* the log has been found or made to agree with it */
+    struct slot_set importing;            /* by hand, at the last look */
+    atomic_uint_least64_t noted_position; /* behind the last note that this node wrote */
+    /* At the end of this node's log, the shard has no slots and no keys. So the log has no write
+     * that would be lost if the node joined another shard. */
+    atomic_bool is_drained;
+    bool awaits_peers; /* cluster-peers is set, and has not yet led to a cluster with slots */
+};
+
+/* Whether all keys of the database are on the shard that owns SLOT_ANCHOR. */
+static inline bool cluster_keeps_whole(const struct cluster *cluster, uint32_t database) {
+    return !database_set_has(&cluster->sharded, database);
+}
+
+/* The slot whose owner has the keys of this database and slot. */
+static inline uint16_t cluster_owning_slot(const struct cluster *cluster, uint32_t database,
+                                           uint16_t slot) {
+    return cluster_keeps_whole(cluster, database) ? SLOT_ANCHOR : slot;
+}
+
+/* With cluster-allow-reads-when-down a primary without a lease answers reads: they may be stale. */
+static inline bool cluster_reads_without_lease(const struct worker *worker,
+                                               const struct command *command) {
+    return worker->lacks_lease && worker->node->cluster->state.allows_reads_when_down &&
+           (command->flags & COMMAND_READONLY) != 0 &&
+           (command->flags & COMMAND_MAY_REPLICATE) == 0;
+}
+
+/* At the tick's begin: node/worker/state/lease.h. */
+void cluster_read_lease(struct worker *worker);
+/* When it has run: sets worker->lease_holds. */
+void cluster_check_lease(struct worker *worker);
+
+/* Output that was written by then may leave, and is marked so. */
+static inline bool cluster_may_leave(const struct worker *worker, struct connection *connection) {
+    if (LIKELY((connection->flags & CONNECTION_SERVED) == 0)) {
+        return true;
+    }
+    if (LIKELY(worker->lease_holds)) {
+        connection->flags &= ~(unsigned)CONNECTION_SERVED;
+    }
+    return worker->lease_holds;
+}
+
+/* What CLUSTER INFO tells, but for a primary's lease. */
+static inline bool cluster_is_ok(const struct cluster *cluster) {
+    const struct redirect_state *state = &cluster->state;
+    return state->is_ok && !state->lacks_primaries && !state->lacks_primary && !state->is_held_up;
+}
+
+/* Takes the place of the map that was there. Under a stop of all workers. */
+void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself);
+
+/* Returns the cluster map as replies and redirections show it. is_tls: the client uses TLS. */
+static inline struct map_view cluster_view(const struct cluster *cluster,
+                                           const struct map_peer *peers, bool is_tls) {
+    return (struct map_view){
+        .map = cluster->map,
+        .myself = cluster->myself,
+        .peers = peers,
+        .endpoint = cluster->endpoint,
+        .is_tls = is_tls,
+    };
+}
+
+/* The common case, at little cost: one key, in a slot that is this node's and stays here. False:
+ * cluster_admit() tells. */
+static inline bool cluster_serves(const struct cluster *cluster,
+                                  const struct connection *connection,
+                                  const struct request *request) {
+    return request_has_one_key(request) && cluster->state.is_ok &&
+           (UNLIKELY(cluster_keeps_whole(cluster, connection->database))
+                ? cluster->serves_whole && connection_sees_all_databases(connection)
+                : slot_set_has(&cluster->plain, request->first_slot));
+}
+
+/* Whether requests for some slot are held or slowed. NULL, for no cluster, is allowed. */
+static inline bool cluster_holds_slots(const struct cluster *cluster) {
+    return cluster != NULL && UNLIKELY(cluster->holds.strongest != SLOT_HOLD_NONE);
+}
+
+/* Calls `visit` with the slot of each key and shard channel of the command. */
+void cluster_each_slot(const struct queued_command *command,
+                       void (*visit)(void *context, uint16_t slot), void *context);
+
+/* Calls `visit` with each slot whose owner the command needs, if the connection runs it in that
+ * database: cluster_owning_slot(). It follows MOVE, COPY and SWAPDB to their other database. A
+ * script in a whole database needs SLOT_ANCHOR, also without keys. */
+void cluster_each_owning_slot(const struct connection *connection, uint32_t database,
+                              const struct queued_command *command,
+                              void (*visit)(void *context, uint16_t slot), void *context);
+
+/* For a client that sees one server, and names keys of several shards. */
+#define CLUSTER_CROSSES_SHARDS                                                                     \
+    "CROSSSLOT Keys in request belong to different shards. Give them a common hash tag, or use "   \
+    "an unsharded database"
+
+enum cluster_admission {
+    CLUSTER_SERVED,           /* here, or it has no keys */
+    CLUSTER_REFUSED,          /* the error is appended */
+    CLUSTER_REFUSED_FOR_KEYS, /* the same, and the error tells which keys are here */
+    CLUSTER_HELD, /* ask again: replicas with a read lease do not know yet that its slot moves */
+};
+
+/* The request of a connection, whose arguments fit. If the answer depends on a store that the
+ * worker has not locked, it is SERVED, and is asked for again later. On the connection's worker. */
+enum cluster_admission cluster_admit(struct worker *worker, const struct connection *connection,
+                                     const struct request *request, struct buffer *error);
+/* The store (a bit) that MULTI needs to queue the request, or 0. While the slot is on its way, its
+ * keys decide whether the client is to go elsewhere. */
+uint64_t cluster_stores_to_queue(const struct worker *worker, const struct connection *connection,
+                                 const struct request *request);
+/* If it may cross slots, EXEC need not name the slot of a watched key. Returns true if
+ * another node may have changed the key since: its slot has left this shard, or the key is missing
+ * here while its slot is migrating. The worker has locked the key's store. */
+bool cluster_lost_watched_key(const struct worker *worker, const struct connection *connection,
+                              const struct watched_key *watched);
+/* On a replica: true if another node serves writes to the slot. Then the error is appended. */
+bool cluster_moves_script(const struct connection *connection, uint16_t slot, struct buffer *error);
+/* Why a script may not call the command, with these keys, in a cluster; or NULL. Updates the
+ * script's slot and footprint. An error that names the command is written to `text`. */
+const char *cluster_refuses_script(struct worker *worker, const struct connection *connection,
+                                   const struct queued_command *command,
+                                   const struct script_admission *script, struct buffer *text);
+
+/* Whether the node is a replica that may read keys only under a lease. */
+bool cluster_reads_under_lease(const struct cluster *cluster);
+/* Answers MOVED to the slot's primary. That is this node itself if it has just been promoted. */
+void cluster_reply_moved(struct connection *connection, uint16_t slot);
+
+/* For a blocked command whose key has gone. If the slot is being moved to another node, appends the
+ * ASK error that sends the client there, and answers true. */
+bool cluster_sends_after_key(const struct cluster *cluster, bool is_tls, uint16_t slot,
+                             struct buffer *error);
+
+/* The map or its state is another one: blocked commands that wait for a key of a slot that is not
+ * served here any more are answered so. A slot that is on its way keeps them until it has another
+ * owner, unless they name other slots, too. Under a stop of all workers. */
+void cluster_redirect_blocked(const struct cluster *cluster, const struct node *node);
+
+#endif

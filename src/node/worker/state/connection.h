@@ -1,0 +1,517 @@
+/* Connection: one client. Its socket belongs to its home worker for life; the connection itself
+ * can travel. If its next request finds a store busy, the connection goes to that store's worker,
+ * with the requests that were parsed and the replies so far. So nothing is copied, and the pipeline
+ * stays in order. Only home reads and writes the socket.
+ *
+ * connection_state.h has the states of a connection and their diagram.
+ *
+ * Invariants
+ *  1. Requests run in the order in which they arrived; the next one starts when the one before is
+ *     done.
+ *  2. Arguments point into `input` (or into blocks); `input` does not move while a request is
+ *     running.
+ *  3. While is_away, home touches only: link, transport, is_away, is_mute, closes, deferred,
+ *     has_missed_push, and what nobody else changes: the subscriptions, and a direct client's rate,
+ *     user and names. Under a stop of all workers nobody has it, and all of it may be touched.
+ *  4. A connection is freed by home only, when it is at home.
+ *
+ * connection.c holds its life and its watch, connection_input.c reading and parsing,
+ * connection_output.c writing, pushes and output limits.
+ */
+#ifndef TARN_WORKER_CONNECTION_H
+#define TARN_WORKER_CONNECTION_H
+
+#include "base/io/mailbox.h"
+#include "base/io/transport.h"
+#include "base/list.h"
+#include "base/protocol/parser.h"
+#include "base/protocol/reply.h"
+#include "base/units.h"
+#include "core/execute/transaction.h"
+#include "node/worker/admission/write_pacing.h"
+#include "node/worker/connection/waits.h"
+#include "node/worker/running/delays.h"
+#include "node/worker/state/remote.h"
+#include "node/worker/state/schedule.h"
+#include "node/worker/state/worker_options.h"
+
+#define REQUESTS_MAX 32 /* that are parsed, prefetched and run at a time */
+
+/* Input: bytes read and not yet taken. */
+#define INPUT_BYTES ((size_t)32 * 1024)
+/* Bytes that a connection may read and write in one tick; more waits for the next. */
+#define CONNECTION_READ_BYTES_MAX ((size_t)512 * 1024)
+#define CONNECTION_WRITE_BYTES_MAX ((size_t)256 * 1024)
+/* The limit for large values in bulk mode: worker_is_in_bulk_mode(). */
+#define CONNECTION_BULK_WRITE_BYTES_MAX (5 * CONNECTION_WRITE_BYTES_MAX)
+/* To be told again of input whose turn has not come costs less than to say so, unless it is long in
+ * coming. */
+#define CONNECTION_TOLD_MAX 8
+/* Runs of bytes that one write gathers: replies hold large values by reference. */
+#define CONNECTION_WRITE_PARTS_MAX 32
+/* A reply of so many bytes that was not written at once is put aside as it is. */
+#define OUTPUT_PIECE_BYTES_MIN ((size_t)64 * 1024)
+/* A large value's block has its final size at once as long as all that clients of this worker have
+ * announced and not sent stays below LARGE_ANNOUNCED_BYTES_MAX: nothing is copied, and announcing
+ * without sending cannot take more. Beyond that it starts small and grows fourfold as bytes
+ * arrive. */
+#define LARGE_ANNOUNCED_BYTES_MAX ((size_t)64 * 1024 * 1024)
+#define LARGE_FIRST_BYTES ((size_t)128 * 1024)
+#define LARGE_GROWTH 4
+/* Reply room that an idle connection keeps. */
+#define REPLY_KEPT_BYTES ((size_t)16 * 1024)
+
+struct user;
+struct worker;
+struct subscriptions;
+struct blocked;
+struct long_read;
+struct long_restore;
+struct quorum_gate;
+struct tracker;
+struct forwarder;
+struct outlet;
+
+struct request {
+    const struct command_entry *command;   /* NULL: no such command */
+    const struct command_entry *container; /* of an unknown subcommand */
+    uint32_t args_at;                      /* index into spans */
+    uint32_t args_count;
+    uint32_t first_key; /* index of the first key argument, or 0 */
+    uint16_t first_slot;
+    bool has_blocks;
+    bool is_known;     /* looked ahead: command, first_key, first_slot and first_hash are set */
+    bool is_held;      /* has waited for room in an image */
+    bool is_late;      /* has waited for room in the log */
+    bool awaits_store; /* has waited for a busy store */
+    bool is_for_node;  /* its client sees one server, and it needs no shard: forwarding.h */
+    bool is_step;      /* it is EXEC now, but came as a step of a transaction over shards */
+    bool is_trusted;   /* the front has checked the user for it */
+    bool awaits_pins;  /* has waited for one: pin_waits.h */
+    /* The request's script may use any slot of the shard, or the request changes functions. It
+     * waits until no slot is locked, and runs while the other workers are stopped: pin_waits.h. */
+    bool needs_shard : 1;
+    bool is_rejected : 1; /* this node has counted the request as rejected */
+    bool is_delayed : 1;  /* the request has had to wait, and connection.delay is valid for it */
+    bool is_counted : 1;  /* PUBLISH: remote_receivers is set, and the request may run here */
+    bool is_withheld : 1; /* admission has kept at least one retry from being forwarded */
+    bool is_heavy : 1;    /* connection.pacing is valid for the request: write_pacing.h */
+    uint8_t tries;        /* how often it has failed to get all its stores: route.h */
+    uint32_t remote_receivers; /* subscribers on other nodes */
+    uint64_t first_hash;
+    size_t bytes; /* of the request on the wire */
+};
+
+/* CLIENT RELAXED: node/transactions/scatter.h. */
+enum client_order { ORDER_OF_SERVER, ORDER_STRICT, ORDER_RELAXED };
+
+/* Requests parsed ahead. Lent from the worker's pool while there are any. */
+struct request_list {
+    struct list link;
+    uint32_t count;
+    uint32_t next; /* the first that has not run */
+    uint32_t spans_count;
+    uint32_t spans_capacity;
+    struct span *spans;
+    struct block **blocks;        /* parallel to the last request's args, if it has_blocks */
+    struct long_restore *restore; /* the last request is a RESTORE that has begun; or NULL */
+    struct fetch *fetch;          /* cold values for these requests, or NULL: cold/fetching.h */
+    struct request *items;        /* `own_items`, unless the list has been extended */
+    /* For connection_extend_requests(). */
+    uint32_t capacity;       /* of `items` */
+    size_t extension_bytes;  /* the added requests, on the wire and in parsed form */
+    size_t *extension_total; /* the sum that includes extension_bytes; NULL: not extended */
+    struct request own_items[REQUESTS_MAX];
+};
+
+/* Returns the index after the requests that a worker prefetches or runs at a time. */
+static inline uint32_t request_list_batch_end(const struct request_list *list) {
+    return list->count - list->next > REQUESTS_MAX ? list->next + REQUESTS_MAX : list->count;
+}
+
+enum connection_flag {
+    CONNECTION_AUTHENTICATED = 1 << 0,
+    CONNECTION_CLOSE_AFTER_REPLY = 1 << 1,
+    CONNECTION_MONITOR = 1 << 2,
+    CONNECTION_NO_EVICT = 1 << 3,
+    CONNECTION_NO_TOUCH = 1 << 4,
+    CONNECTION_UNIX = 1 << 5,
+    CONNECTION_REPLY_OFF = 1 << 6,
+    CONNECTION_REPLY_SKIP_NEXT = 1 << 7,
+    CONNECTION_REPLY_SKIP = 1 << 8,
+    CONNECTION_PARSE_FAILED =
+        1 << 9, /* an error follows the pending requests; nothing is read any more */
+    CONNECTION_LOCAL = 1 << 10,       /* the peer is on this machine */
+    CONNECTION_INPUT_LEFT = 1 << 11,  /* there may be a complete request in the input */
+    CONNECTION_PUSHED = 1 << 12,      /* pushes wait in `deferred` for the command's end */
+    CONNECTION_IN_EXEC = 1 << 13,     /* its queued commands run */
+    CONNECTION_HAS_WRITTEN = 1 << 14, /* its output answers changes that may not be safe: gate.h */
+    CONNECTION_FOLLOWS = 1 << 15,     /* its output may show any change of the worker: gate.h */
+    CONNECTION_REPLY_SETTLED = 1 << 16, /* EXEC has taken back what REPLY_OFF and SKIP say */
+    CONNECTION_QUORUM = 1 << 17,        /* its output goes through the quorum gate: quorum_gate.h */
+    CONNECTION_SHOWS_DATA = 1 << 18,    /* and what the running request answers waits for others */
+    CONNECTION_WROTE = 1 << 19,         /* the tick's append will be its last change: WAIT */
+    CONNECTION_READS = 1 << 20,         /* what it answers is a read, whatever it has changed */
+    CONNECTION_IN_SCRIPT = 1 << 21,     /* a script of its runs */
+    CONNECTION_IMPORTS = 1 << 22,       /* it runs scripts of a redis-server: imported_scripts.h */
+    CONNECTION_RESTRICTED = 1 << 23,    /* its user has rules that must be checked: login.h */
+    CONNECTION_ASKING = 1 << 24,        /* the next command was sent here by ASK */
+    CONNECTION_READONLY = 1 << 25,      /* it reads from replicas of a cluster, too */
+    CONNECTION_SERVED = 1 << 26, /* its output answers as a primary: the lease is to be checked */
+    CONNECTION_WAITED = 1 << 27, /* its next request has been held: waits.h */
+    CONNECTION_OPTIMISTIC = 1 << 28, /* a tunnel whose reads will be validated: remote.h */
+    CONNECTION_CACHING = 1 << 29,    /* CLIENT CACHING holds for the next command */
+    /* The request is this shard's part of a large cross-shard write by a CLIENT RELAXED client. It
+     * is marked in the WAL even if this part is small, so that `undo` finds all parts: notes.h. */
+    CONNECTION_BULK_SHARE = 1 << 30,
+};
+
+/* Its commands run in one go, so none of them can wait. */
+#define CONNECTION_IN_GROUP ((unsigned)(CONNECTION_IN_EXEC | CONNECTION_IN_SCRIPT))
+
+/* What a node of a cluster is to a client. The port that the client has chosen decides. */
+enum client_face {
+    FACE_OWN,        /* `port`, `tls-port`, the unix socket: the node as it is */
+    FACE_STANDALONE, /* one standalone primary that has every key */
+    FACE_SENTINEL,   /* a Sentinel that watches that primary */
+    FACE_TUNNEL,     /* the client of another node's standalone port, at the owner of its keys */
+};
+
+/* CLIENT MAINT_NOTIFICATIONS: whether the client wants the pushes, and which address in MOVING. */
+enum maintenance_wish {
+    MAINTENANCE_OFF,
+    MAINTENANCE_BY_IP,
+    MAINTENANCE_BY_NAME,
+    MAINTENANCE_NO_ENDPOINT,
+};
+
+/* Takes over the socket of a client that turns out to be a replica: connection_detach(). */
+struct detachment {
+    /* Takes the transport over, or gets NULL if the client left before. Frees the detachment. Runs
+     * on the connection's home. */
+    void (*take)(struct detachment *detachment, struct transport *transport);
+};
+
+/* What a replica says of itself before its link begins: REPLCONF. */
+struct replica_words {
+    char address[NETWORK_HOST_BYTES]; /* "": the peer's */
+    uint16_t port;                    /* 0: not told */
+    bool wants_file;                  /* rdb-only: an RDB file, and nothing else */
+    bool without_keys;                /* rdb-filter-only: of all that is in it, no data */
+    bool is_valkey;                   /* version: 9 or later */
+    bool accepts_stale;               /* capa tarn-stale: a file from a replica without a link */
+    bool is_of_cluster;               /* capa tarn-member */
+    unsigned features;                /* that it knows: core/store/features.h */
+    char nonce[33]; /* of a node of the cluster, and this node's: node_proof.h; "": none */
+    char own_nonce[33];
+};
+
+/* The state of shared_pushes.h. It belongs to the home worker. */
+struct push_run {
+    struct reply *reply; /* that has the run; NULL: there is none */
+    struct reply_mark begin;
+    size_t end_bytes; /* reply_bytes() after the run's last push */
+    size_t capacity;  /* of the reply before the current push */
+};
+
+struct connection {
+    /* What travels: the first cache lines, which a worker that runs its requests touches. */
+    struct mailbox_node mail;     /* for travelling */
+    struct list private_run_link; /* in the queue of its state: connection_state.h */
+    struct worker *home;
+    struct request_list *requests;
+    struct transaction *transaction;     /* NULL until MULTI or WATCH */
+    struct subscriptions *subscriptions; /* NULL until the first; see pubsub.h */
+    unsigned flags;
+    uint32_t database;
+    enum client_face face;     /* never changes */
+    uint8_t private_run_state; /* enum connection_state */
+    /* Of a client that sees one server: remote.h. */
+    bool is_diverted;         /* its next request needs more than the short check */
+    bool has_override_plan;   /* `plan` is committing overrides, so the request must run */
+    uint32_t settings_number; /* grows whenever user, database or the like may have changed */
+    struct reply reply;
+    const struct command_entry *last_command;
+    const struct user *user; /* login.h */
+    uint64_t commands;
+    struct schedule_account account;
+    struct gather gather;
+    struct blocked *plan;       /* what the request asks of the cluster, or NULL: node.h */
+    uint64_t last_change;       /* log position behind the last change of its own */
+    struct quorum_gate *quorum; /* NULL until it waits for a quorum; see quorum_gate.h */
+    int64_t pin_ticket_us;      /* since when a request with awaits_pins waits */
+    /* Scripts inside EXEC reuse these two checks, so that the transaction cannot fail halfway. */
+    bool had_memory;         /* memory was available when the running request was admitted */
+    bool has_write_permit;   /* the running request has passed the disk and replica checks */
+    bool has_doubtful_write; /* a write after standby_change has been through a demotion */
+    struct outlet *outlet;   /* with FACE_TUNNEL, else NULL */
+    struct tracker *tracker; /* NULL until it takes part in tracking; see trackers.h */
+    uint64_t standby_change; /* last_change when WAITSTANDBY last reported on it */
+    struct client_pacing pacing;
+
+    /* What stays at home. */
+    _Alignas(CACHE_LINE_BYTES) struct list link; /* among its home's connections */
+    struct list write_link; /* in home's list of those with something to write */
+    struct transport transport;
+    bool is_away;
+    bool closes;      /* to be freed when it is at home and the tick's stages are over */
+    bool is_writable; /* false: the socket was full; wait for it */
+    bool is_gated;    /* its output waits for the log, and its requests with it */
+    bool is_reading;  /* the watch looks for input */
+    bool is_mute;     /* as CONNECTION_REPLY_OFF, which home cannot see while it is away */
+    atomic_bool
+        has_missed_push; /* a push was deferred since it left home; any worker may read this */
+    enum client_class away_class; /* when it left: only home sees its subscriptions */
+    size_t away_bytes;            /* its memory when it left, if it had much output; else 0 */
+    uint8_t told;  /* how often the loop has told of input that waits to be read; 0: none does */
+    uint32_t turn; /* requests parsed since others had their turn */
+    uint64_t id;
+
+    /* Set if the connection was accepted beyond maxclients. It is then closed unless it turns out
+     * to come from another node: link_candidate.h. Otherwise NULL. */
+    struct link_candidate *candidate;
+    bool has_departed;      /* a reply could not be sent because the client has disconnected */
+    bool is_lingering;      /* its input has ended while replies were held: rule 4 of delays.h */
+    bool counts_as_blocked; /* while it is suspended: connection_suspend() */
+
+    /* Input. */
+    char *input;
+    size_t input_length;
+    size_t input_capacity;
+    size_t parsed; /* bytes of input that belong to requests already parsed */
+    struct parser parser;
+    struct block *large; /* being collected, or NULL */
+    size_t large_length;
+    size_t large_bytes;     /* collected for arguments of the unfinished request before that one */
+    size_t large_announced; /* bytes of its block counted in the worker's announced_bytes */
+
+    /* Output: the pieces that were put aside, then the reply. Nothing of a piece moves when more
+     * comes, and it is freed when it is out, however far behind the reader stays. */
+    struct list pieces;
+    uint32_t pieces_count;
+    size_t pieces_bytes;
+    size_t sent_bytes;    /* of the first piece, or of the reply if there is none */
+    size_t sent_text;     /* of its buffer */
+    uint32_t sent_blocks; /* of its blocks */
+    size_t sent_of_block;
+    uint64_t gate;       /* log position that the output waits for: gate.h */
+    size_t passed_bytes; /* of the output: the gate let them pass, but the socket was full */
+    struct push_run push_run;
+    struct reply deferred;       /* pushes that arrived while it was busy */
+    struct blocked *blocked;     /* its last request waits for others: blocking.h; or NULL */
+    struct long_read *long_read; /* what `blocked` waits for, or NULL: long_reads.h */
+    int64_t soft_limit_since_ms; /* output above the soft limit since; 0: it is not */
+
+    /* Session. */
+    struct detachment *detachment;       /* who takes the socket once the output is out, or NULL */
+    struct replica_words *replica_words; /* or NULL */
+    struct forwarder *forwarder;         /* of a client whose requests are forwarded, or NULL */
+    struct list monitor_link;
+    char *peer;         /* address of the other side, as CLIENT LIST writes it */
+    char *own;          /* and of this side */
+    char *name;         /* CLIENT SETNAME, or NULL */
+    char *library_name; /* CLIENT SETINFO, or NULL */
+    char *library_version;
+    bool asks_for_databases;    /* CLIENT CAPA databases */
+    bool crosses_slots;         /* CLIENT CAPA cross-slot */
+    bool follows_redirects;     /* CLIENT CAPA redirect: redirection.h */
+    bool poses_as_replica;      /* of FACE_STANDALONE: the client of a sentinel-replica-port */
+    bool has_sentinel_password; /* it has given sentinel-requirepass: sentinel_face.h */
+    bool is_in_maintenance;     /* it was told of a begin, and not yet of the end: maintenance.h */
+    uint8_t order;              /* enum client_order */
+    enum maintenance_wish maintenance;
+    int64_t created_ms; /* steady_ms of the worker, as the next one */
+    int64_t last_active_ms;
+    uint64_t read_bytes;
+    uint64_t written_bytes;
+    uint32_t exec_commands; /* of its last transaction: large_replies.h */
+    /* The recent rate of `commands`, which surveys measure for the web UI. */
+    int64_t surveyed_ms; /* 0: never */
+    uint64_t surveyed_commands;
+    double commands_per_second;
+    struct remote_client remote;
+    struct delay delay; /* how long the next request has waited, and its timeout: delays.h */
+
+    /* Travels, too. It stands last because a request touches little of it. */
+    struct client_waits waits;
+};
+
+/* Takes the transport, which may have no socket: then the connection is never watched. */
+struct connection *connection_new(struct worker *home, struct transport *transport, bool is_unix);
+/* At home only. Closes the socket and forgets everything the connection took part in. */
+void connection_free(struct connection *connection);
+/* Closes as soon as it is at home and the stages of the tick are over. Home's thread. */
+void connection_close(struct connection *connection);
+
+/* Ends the connection as a client, but not its socket: as soon as the last reply has been sent,
+ * detachment->take() gets the transport. For PSYNC and its like, at home. Must be the client's last
+ * request (connection_is_at_last_request()), since input that was read is not passed on. */
+void connection_detach(struct connection *connection, struct detachment *detachment);
+
+/* CLIENT PAUSE holds its next request: until that ends it waits in its home's list of such, and
+ * counts as blocked. The later steps of a cross-shard transaction do not count, because they may
+ * come from the resolver instead of a client. At home. */
+void connection_suspend(struct connection *connection);
+/* Makes a suspended connection runnable. Does nothing in any other state. */
+void connection_end_suspension(struct connection *connection);
+
+/* Gives back what its input holds; for connection_free(). */
+void connection_input_free(struct connection *connection);
+/* And what of its output was put aside. */
+void connection_pieces_free(struct connection *connection);
+/* What that takes of memory, for connection_memory_bytes(). */
+size_t connection_pieces_memory(const struct connection *connection);
+/* Starts to look for input. */
+void connection_watch(struct connection *connection);
+/* Looks for input again, if that was paused while its requests waited or travelled. */
+void connection_resume_reading(struct connection *connection);
+
+/* Reads what the socket has, within the tick's budget. */
+void connection_read(struct connection *connection);
+/* Fills the request list from the input. True if there is a request to run. */
+bool connection_parse(struct connection *connection);
+/* Appends up to REQUESTS_MAX requests to a list whose requests have not all run. Reads the socket
+ * if necessary, while the input is below `input_bytes_max`. `*total_bytes` includes the size of the
+ * new requests until the list is cleared. Requests and arguments may move. Call this on the
+ * connection's home worker, while none of its requests is running. */
+void connection_extend_requests(struct connection *connection, size_t input_bytes_max,
+                                size_t *total_bytes);
+/* All requests have run: gives back the list, and the input if it is empty. */
+void connection_requests_done(struct connection *connection);
+/* Gives back the unused room of the input, while parsed requests wait for long. At home. */
+void connection_shrink_input(struct connection *connection);
+/* Reads from the socket into the input buffer while parsed requests are still waiting to run.
+ * Returns false if no more can be buffered: the buffer holds `bytes_max`, the input has ended or is
+ * invalid, or a large argument is being received. With `is_transit`, the buffer of a forwarded
+ * client does not count toward maxmemory. Call this on the connection's home worker. */
+bool connection_buffer_input(struct connection *connection, size_t bytes_max, bool is_transit);
+/* Writes what there is, within the tick's budget. */
+void connection_write(struct connection *connection);
+/* The connection has output: queue it for the write stage. At home. */
+void connection_mark_output(struct connection *connection);
+/* False: it is about to be closed, and gets no pushes any more. Where it cannot be told, it gets
+ * them. */
+static inline bool connection_takes_pushes(const struct connection *connection) {
+    return !connection->closes &&
+           (connection->is_away || (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) == 0);
+}
+/* The client has chosen its protocol: HELLO. While a command runs, `reply` may have another one,
+ * such as that of a script, but pushes are for the client. */
+void connection_set_protocol(struct connection *connection, int protocol);
+/* Where pushes go: the reply, or the deferred one while a command of its own is under way, here or
+ * away: they go out behind that command's reply. Call connection_pushed() afterwards. */
+struct reply *connection_push_reply(struct connection *connection);
+void connection_pushed(struct connection *connection);
+/* The command is done, at home: what was deferred follows its reply. */
+void connection_take_deferred(struct connection *connection);
+/* Back home: takes over what was deferred. */
+void connection_arrived(struct connection *connection);
+
+/* Counts a command of the connection, and leaves it in the trail: waits.h. */
+static inline void connection_count_command(struct connection *connection,
+                                            const struct command_entry *command) {
+    connection->waits.trail.rows[connection->commands++ % WAITS_TRAIL_COMMANDS] =
+        (uint16_t)command->number;
+}
+
+/* Bytes that are to be sent. */
+static inline size_t connection_output_bytes(const struct connection *connection) {
+    return connection->pieces_bytes + reply_bytes(&connection->reply) - connection->sent_bytes;
+}
+
+static inline struct span *request_args(const struct connection *connection,
+                                        const struct request *request) {
+    return connection->requests->spans + request->args_at;
+}
+
+/* The request as a command with its arguments. They stay the request's. */
+static inline struct queued_command request_command(const struct connection *connection,
+                                                    const struct request *request) {
+    return (struct queued_command){
+        .command = request->command,
+        .args = request_args(connection, request),
+        .blocks = request->has_blocks ? connection->requests->blocks : NULL,
+        .args_count = request->args_count,
+    };
+}
+
+/* Whether the client takes the cluster for one server. Such a client may use every database, and
+ * keys of several slots in one request. */
+static inline bool connection_sees_one_server(const struct connection *connection) {
+    return connection->face == FACE_STANDALONE || connection->face == FACE_TUNNEL;
+}
+
+/* Whether the client may name the databases that a cluster keeps whole. Tools ask for this at the
+ * cluster's own port. */
+static inline bool connection_sees_all_databases(const struct connection *connection) {
+    return connection_sees_one_server(connection) || connection->asks_for_databases;
+}
+
+static inline bool connection_in_multi(const struct connection *connection) {
+    return connection->transaction != NULL && connection->transaction->is_open;
+}
+
+/* Whether the owner has answered the client's EXEC, and the front is still to run its own part. */
+static inline bool connection_has_exec_answers(const struct connection *connection) {
+    return connection->transaction != NULL && connection->transaction->answers != NULL;
+}
+
+/* Whether the connection's queue is part of a cross-shard transaction, so that EXEC is a step. */
+static inline bool connection_has_part(const struct connection *connection) {
+    return connection->transaction != NULL && UNLIKELY(connection->transaction->is_part);
+}
+
+/* Whether the connection waits for other clients or nodes, possibly for ever: for BLPOP, WAIT, or
+ * the end of CLIENT PAUSE. */
+bool connection_is_kept(const struct connection *connection);
+/* Closes a kept connection whose client has ended its side, even behind requests that wait unread.
+ * The wait may be long, and an element that it took would be lost. At home. */
+void connection_close_if_left(struct connection *connection);
+/* Like connection_close_if_left(), for a blocked or suspended connection. Its request is abandoned
+ * at once, but the connection stays open for the pending replies of earlier requests. */
+void connection_end_wait_if_left(struct connection *connection);
+
+/* Nothing stands behind the request that runs, nor is it one of a transaction. */
+static inline bool connection_is_at_last_request(const struct connection *connection) {
+    return (connection->flags & CONNECTION_IN_EXEC) == 0 &&
+           connection->requests->next + 1 == connection->requests->count &&
+           connection->parsed == connection->input_length;
+}
+
+/* CLIENT REPLY: what the running command answers is not sent. */
+static inline bool connection_is_silent(const struct connection *connection) {
+    return (connection->flags & (CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP)) != 0;
+}
+
+/* The class whose output limits hold. */
+enum client_class connection_class(const struct connection *connection);
+/* Others may have it from here on. */
+void connection_leave(struct connection *connection);
+/* Output from here on is held against the limits before it is written. */
+#define CONNECTION_OUTPUT_CHECK_BYTES ((size_t)16 * 1024)
+/* Has its commands end once their replies are beyond the hard limit of its class. To be called
+ * again when the limits or the class have changed. */
+void connection_limit_reply(struct connection *connection);
+/* Closes the connection, with a line in the log, when its output is over a limit. At home. */
+void connection_check_output_limit(struct connection *connection);
+/* Behind a command, on the worker where it ran: an answer beyond the hard limit is the last one,
+ * for which home then closes the connection. */
+void connection_end_over_limit(const struct worker *worker, struct connection *connection);
+static inline void connection_check_reply(const struct worker *worker,
+                                          struct connection *connection) {
+    if (UNLIKELY(reply_bytes(&connection->reply) >= CONNECTION_OUTPUT_CHECK_BYTES)) {
+        connection_end_over_limit(worker, connection);
+    }
+}
+/* Closes it, wherever it is, with a line in the log, and counts it as such. Home's thread. */
+void connection_close_over_output(struct connection *connection);
+/* Frees the output of a closing connection before the tick ends, unless a request or a gate may
+ * refer to it. A burst of pushes can then reuse the memory. Home's thread. */
+void connection_drop_output(struct connection *connection);
+/* Bytes of memory that the connection takes, buffers included. */
+size_t connection_memory_bytes(const struct connection *connection);
+
+void request_list_clear(struct request_list *list);
+void request_list_free(struct request_list *list);
+
+#endif

@@ -1,0 +1,36 @@
+#include "node/worker/state/remote.h"
+
+#include "node/worker/state/worker.h"
+
+void remote_operation_begin(struct connection *connection, struct remote_operation *operation,
+                            const struct remote_operation_kind *kind) {
+    ASSERT(connection_sees_one_server(connection));
+    ASSERT(connection_state(connection) == CONNECTION_SENDING);
+    ASSERT(connection->remote.operation == NULL);
+    operation->kind = kind;
+    connection->remote.operation = operation;
+}
+
+void remote_operation_end(struct connection *connection, const struct remote_operation *operation) {
+    ASSERT(connection->remote.operation == operation);
+    connection->remote.operation = NULL;
+    connection->remote.operation_bytes = 0;
+}
+
+void remote_notify(struct connection *connection, const struct remote_event *event) {
+    ASSERT(event->kind < REMOTE_BLOCKED || connection->face == FACE_TUNNEL);
+    if (connection_sees_one_server(connection) ||
+        (connection->face == FACE_SENTINEL && event->kind == REMOTE_SWEPT)) {
+        connection->home->node->remote->notify(connection, event);
+    }
+}
+
+void remote_notify_answer(struct connection *connection, struct reply_mark mark) {
+    remote_notify(connection, &(struct remote_event){.kind = REMOTE_ANSWERED, .mark = mark});
+}
+
+struct remote_step remote_step_of(const struct connection *connection) {
+    return connection->face == FACE_TUNNEL
+               ? connection->home->node->remote->describe_step(connection)
+               : (struct remote_step){.is_running = false};
+}

@@ -1,0 +1,236 @@
+#include "node/worker/tick/housekeeping.h"
+
+#include "base/io/clock.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/store/open_reads.h"
+#include "node/worker/cold/compressing.h"
+#include "node/worker/cold/fetching.h"
+#include "node/worker/cold/spilling.h"
+#include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/overflow.h"
+#include "node/worker/connection/shared_pushes.h"
+#include "node/worker/connection/transit.h"
+#include "node/worker/hot/hot_keys.h"
+#include "node/worker/pubsub/notices.h"
+#include "node/worker/request/databases.h"
+#include "node/worker/running/long_reads.h"
+#include "node/worker/running/serving.h"
+#include "node/worker/slots/compacting.h"
+#include "node/worker/slots/cutting.h"
+#include "node/worker/slots/digesting.h"
+#include "node/worker/slots/loading.h"
+#include "node/worker/slots/moved_slots.h"
+#include "node/worker/slots/removal.h"
+#include "node/worker/slots/slot_notices.h"
+#include "node/worker/state/worker.h"
+#include "node/worker/store/notes.h"
+#include "node/worker/tick/listeners.h"
+#include "node/worker/tracking/tracking.h"
+
+#include <stdlib.h>
+
+uint64_t housekeeping_period_ms(void) {
+    const char *text = TARN_CHECKS ? getenv("TARN_TEST_PERIOD_MS") : NULL;
+    uint64_t period_ms = 0;
+    return text != NULL && number_parse_unsigned(span_of_string(text), &period_ms) && period_ms > 0
+               ? period_ms
+               : HOUSEKEEPING_PERIOD_MS;
+}
+
+void housekeeping_start(struct worker *worker) {
+    worker->memory = memory_thread_find();
+}
+
+/* An idle connection gives back what it keeps for speed. */
+static void trim(struct connection *connection) {
+    struct reply *reply = &connection->reply;
+    if (reply_bytes(reply) == 0 && reply->buffer.capacity > REPLY_KEPT_BYTES) {
+        reply_free(reply);
+    }
+}
+
+/* Closes the connection if its client has left, is idle for too long, or is over its output
+ * limit. */
+static void sweep_one(struct worker *worker, struct connection *connection) {
+    int64_t timeout_ms = worker->node->options->timeout * 1000;
+    if (connection->is_away) {
+        return;
+    }
+    /* What it sent behind the held request waits unread, so the loop does not tell of its end. */
+    if (connection_is_kept(connection) && !connection->is_reading) {
+        connection_end_wait_if_left(connection);
+        if (connection->closes) {
+            return;
+        }
+    }
+    if (delay_linger_has_expired(connection)) {
+        connection_close(connection);
+        return;
+    }
+    connection_check_output_limit(connection);
+    if (timeout_ms != 0 && worker->steady_ms - connection->last_active_ms > timeout_ms &&
+        connection_class(connection) == CLIENT_CLASS_NORMAL && connection->face != FACE_TUNNEL &&
+        (connection->flags & CONNECTION_MONITOR) == 0 && !connection_is_kept(connection) &&
+        connection->long_read == NULL) {
+        log_verbose("Closing idle client");
+        connection_close(connection);
+        return;
+    }
+    delay_sweep(connection);
+    trim(connection);
+    transit_review(connection);
+    fetching_sweep(connection);
+    remote_notify(connection, &(struct remote_event){.kind = REMOTE_SWEPT});
+}
+
+/* Looks at a tenth of the connections per period: one timer instead of one per connection. */
+static void sweep(struct worker *worker) {
+    uint32_t count = worker->connections_count / (1000 / HOUSEKEEPING_PERIOD_MS);
+    count = count < HOUSEKEEPING_SWEEP_MIN ? HOUSEKEEPING_SWEEP_MIN : count;
+    for (uint32_t i = 0; i < count && !list_is_empty(&worker->connections); i++) {
+        /* The first goes to the end: the list itself remembers where the sweep is. */
+        struct list *link = list_pop_front(&worker->connections);
+        list_push_back(&worker->connections, link);
+        sweep_one(worker, LIST_ENTRY(link, struct connection, link));
+    }
+}
+
+/* Once a worker has nothing to do, what it keeps for speed is of no use. */
+static void rest(struct worker *worker) {
+    bool rests = worker->executor.commands_processed ==
+                 atomic_load_explicit(&worker->commands_seen, memory_order_relaxed);
+    if (rests && !worker->rests) {
+        memory_forget_freed();
+    }
+    worker->rests = rests;
+}
+
+/* Publishes a counter with its correction: client_counts.h. */
+static void publish_corrected(atomic_uint_least64_t *seen, uint64_t count, int64_t correction) {
+    const int64_t sum = (int64_t)count + correction;
+    atomic_store_explicit(seen, sum < 0 ? 0 : (uint64_t)sum, memory_order_relaxed);
+}
+
+/* Publishes the counters that other threads sample. */
+static void publish_counters(struct worker *worker) {
+    const struct executor_corrections *corrections = &worker->executor.corrections;
+    publish_corrected(&worker->client_commands_seen, worker->executor.commands_processed,
+                      corrections->commands);
+    publish_corrected(&worker->client_read_bytes_seen, worker->read_bytes + worker->work.read_bytes,
+                      corrections->read_bytes);
+    publish_corrected(&worker->client_written_bytes_seen,
+                      worker->written_bytes + worker->work.written_bytes,
+                      corrections->written_bytes);
+    atomic_store_explicit(&worker->commands_seen, worker->executor.commands_processed,
+                          memory_order_relaxed);
+    atomic_store_explicit(&worker->changes_seen, worker->executor.changes, memory_order_relaxed);
+    atomic_store_explicit(&worker->read_bytes_seen, worker->read_bytes, memory_order_relaxed);
+    atomic_store_explicit(&worker->written_bytes_seen, worker->written_bytes, memory_order_relaxed);
+    atomic_store_explicit(&worker->ticks_seen, worker->ticks, memory_order_relaxed);
+    atomic_store_explicit(&worker->busy_us_seen, worker->busy_ns / 1000, memory_order_relaxed);
+}
+
+/* Whether the next tick is to go on with the store's housekeeping at once. */
+static bool has_chores(const struct worker *worker) {
+    return !list_is_empty(&worker_store(worker)->graveyard) || worker->evicts_on ||
+           serving_is_due(worker) || cutting_has_work(worker) || loading_has_work(worker) ||
+           digesting_has_work(worker);
+}
+
+void housekeeping_of_store(struct worker *worker, bool is_urgent) {
+    if (UNLIKELY(worker->node->worker_count > 1) &&
+        !locks_take_own(worker, is_urgent || worker_has_cut(worker) || worker_has_loader(worker))) {
+        return;
+    }
+    if (!list_is_empty(&worker_store(worker)->graveyard)) {
+        store_bury_step(worker_store(worker), TICK_BURIED_ELEMENTS_MAX);
+    }
+    if (open_reads_exist(worker_store(worker))) {
+        long_reads_step(worker);
+    }
+    removal_rebase_step(worker);
+    if (UNLIKELY(node_compresses(worker->node)) &&
+        (is_urgent || worker->ticks % COMPRESSING_TICKS == 0)) {
+        compressing_step(worker);
+    }
+    if (UNLIKELY(node_cold(worker->node) != NULL)) {
+        spilling_step(worker);
+    }
+    if (UNLIKELY(node_has_flag(worker->node, NODE_IS_LOADING))) {
+        loading_step(worker);
+    } else if (LIKELY(!worker->log_has_failed)) {
+        removal_expire_step(worker);
+        removal_evict_step(worker);
+        if (UNLIKELY(worker->drop_due_ms != 0)) {
+            moved_slots_step(worker);
+        }
+    }
+    if (UNLIKELY(is_urgent || compacting_is_owed(worker))) {
+        compacting_step(worker);
+    }
+    if (TARN_CHECKS) {
+        compacting_drill(worker->node, worker_bit(worker));
+    }
+    shapes_fit(&worker_store(worker)->shapes, worker_store(worker)->heap.used_bytes);
+    tracking_step(worker, worker_store(worker));
+    if (!digesting_step(worker)) {
+        cutting_step(worker);
+    }
+    if (worker->cron_is_due) {
+        store_trim_databases(worker_store(worker));
+        removal_publish(worker);
+        if (worker->node->cluster != NULL) {
+            databases_look(worker);
+        }
+    }
+    if (has_chores(worker)) {
+        atomic_store(&worker->has_chores, true);
+    }
+    locks_release(worker);
+}
+
+void housekeeping_tick(struct worker *worker) {
+    shared_pushes_settle(worker);
+    worker_publish_memory(worker);
+    if (!worker->cron_is_due) {
+        if (UNLIKELY(client_eviction_is_due(worker))) {
+            client_eviction_step(worker);
+            overflow_review(worker, true);
+        }
+        return;
+    }
+    worker->cron_is_due = false;
+    worker->cron_runs++;
+    worker->steady_ms = clock_monotonic_us() / 1000;
+    worker_run_remote(worker, REMOTE_CRON);
+    sweep(worker);
+    if (worker->listeners != NULL) {
+        listeners_resume(worker->listeners);
+    }
+    notices_settle_losses(worker);
+    const bool has_grown = client_eviction_is_due(worker);
+    client_eviction_step(worker);
+    overflow_review(worker, has_grown);
+    hot_keys_cron(worker);
+    if (worker->node->release_script_memory != NULL) {
+        worker->node->release_script_memory(worker);
+    }
+    rest(worker);
+    publish_counters(worker);
+    if (worker->index == 0) {
+        if (worker->node->measure_memory != NULL) {
+            worker->node->measure_memory(worker->node);
+        }
+        if (worker->node->cluster != NULL) {
+            slot_notices_look(worker->node);
+            notes_look(worker);
+        } else {
+            notes_pay_padding(worker);
+        }
+        notes_check_clock(worker);
+        if (worker->node->cron != NULL) {
+            worker->node->cron(worker->node);
+        }
+    }
+}
