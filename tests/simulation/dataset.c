@@ -4,8 +4,12 @@
 #include "base/memory.h"
 #include "core/commands/families.h"
 #include "core/store/image/digest.h"
+#include "node/worker/connection/denial_log.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/connection/slow_log.h"
 #include "node/worker/slots/cutting.h"
+#include "node/worker/store/recording.h"
+#include "node/worker/tick/worker_setup.h"
 #include "tests/simulation/drill.h"
 
 /* Time does not pass while something runs. */
@@ -38,7 +42,7 @@ struct dataset *dataset_new(const struct dataset_plan *plan) {
         node->workers[i] = worker;
         worker->executor.clock_us = no_clock;
         random_seed(&worker->random, plan->seed + i);
-        gate_configure(worker);
+        recording_configure(worker);
         drill_attach(worker_store(worker));
     }
     dataset_set_time(dataset, plan->now_ms);

@@ -24,6 +24,7 @@
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/loading.h"
 #include "node/worker/slots/removal.h"
+#include "node/worker/store/recording.h"
 #include "tests/simulation/disk.h"
 #include "tests/simulation/random_commands.h"
 #include "tests/simulation/seeds.h"
@@ -576,7 +577,7 @@ static void attach_log(struct simulation *simulation) {
     node_state_writable(node)->log = simulation->oplog;
     node_state_writable(node)->log_gates = node_state(node)->log != NULL;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        gate_configure(node->workers[i]);
+        recording_configure(node->workers[i]);
     }
 }
 

@@ -66,3 +66,15 @@ void needs_add(struct needs *needs, const struct queued_command *command) {
         needs->lacks_script_flags = true;
     }
 }
+
+bool needs_data(const struct command *row) {
+    const bool has_keys = row->keys[0].flags != 0 && (row->keys[0].flags & KEY_NOT_KEY) == 0;
+    return row->session == NULL || has_keys || (row->flags & COMMAND_WRITE) != 0 ||
+           (row->flags & (COMMAND_GATHERS | COMMAND_PUBSUB)) == COMMAND_GATHERS;
+}
+
+bool needs_whole_database(const struct command *row) {
+    return row->keys[0].flags == 0 && row->databases.first == 0 &&
+           (row->categories & CATEGORY_KEYSPACE) != 0 && (row->flags & COMMAND_BY_CURSOR) == 0 &&
+           (row->flags & (COMMAND_READONLY | COMMAND_WRITE)) != 0;
+}

@@ -107,4 +107,10 @@ static inline bool needs_quorum(const struct command *row) {
            (row->flags & (COMMAND_GATHERS | COMMAND_PUBSUB)) == COMMAND_GATHERS;
 }
 
+/* Whether the command reads or changes data. */
+bool needs_data(const struct command *row);
+
+/* Whether such a command is about all keys of the selected database, as DBSIZE is. */
+bool needs_whole_database(const struct command *row);
+
 #endif

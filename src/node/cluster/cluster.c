@@ -32,12 +32,16 @@
 #include "node/moves/moves.h"
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
+#include "node/worker/admission/pin_waits.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/pubsub/pubsub.h"
+#include "node/worker/running/blocking.h"
 #include "node/worker/slots/slot_load.h"
+#include "node/worker/slots/slot_notices.h"
 #include "node/worker/state/read_leases.h"
 #include "node/worker/state/worker.h"
 #include "node/worker/store/notes.h"
+#include "node/worker/tick/worker_setup.h"
 #include "node/worker/tracking/tracking.h"
 
 #include <errno.h>
@@ -211,9 +215,11 @@ static void state_settle(struct cluster_seat *seat) {
         .has_site_copy = has_site_copy(seat),
     };
     atomic_store(&seat->standing, (int)standing_of(face));
-    read_leases_follow_map(face, options->replica_reads == REPLICA_READS_LEASE &&
-                                     !site_scope_reads_locally(face->map, face->myself));
-    cluster_redirect_blocked(face, &seat->server->node);
+    if (read_leases_follow_map(face, options->replica_reads == REPLICA_READS_LEASE &&
+                                         !site_scope_reads_locally(face->map, face->myself))) {
+        worker_configure_all(&seat->server->node);
+    }
+    blocking_redirect_all(&seat->server->node);
     show_to_moves(seat);
     sentinel_publish_events(seat);
     atomic_fetch_add(&seat->shown_version, 1);

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "node/forwarding/connectivity.h"
+#include "node/worker/admission/pin_waits.h"
 
 /* Returns how the bus reaches a node. */
 static enum bus_contact contact_of(const struct member *member, const struct map_node *node) {

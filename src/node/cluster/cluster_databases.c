@@ -6,6 +6,7 @@
 #include "core/store/features.h"
 #include "node/cluster/cluster_plans.h"
 #include "node/config/parts.h"
+#include "node/worker/request/databases.h"
 #include "node/worker/tracking/tracking.h"
 
 /* ---- following the map ---- */

@@ -28,6 +28,7 @@
 #include "node/moves/moves.h"
 #include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
+#include "node/worker/request/databases.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -6,7 +6,9 @@
 #include "base/memory.h"
 #include "core/cluster/map/map_peers.h"
 #include "node/config/parts.h"
+#include "node/worker/admission/pin_waits.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/session/transactions.h"
 

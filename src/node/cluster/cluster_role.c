@@ -22,8 +22,11 @@
 #include "node/worker/cold/cold_status.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/slots/node_capacity.h"
+#include "node/worker/slots/slot_notices.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/read_leases.h"
 #include "node/worker/state/worker.h"
+#include "node/worker/tick/worker_setup.h"
 
 #include <errno.h>
 
@@ -111,13 +114,13 @@ static void act(struct cluster_role *role, unsigned actions) {
     if ((actions & ROLE_HOLDS) != 0) {
         log_notice("Writes are paused for a planned failover.");
         write_pause_begin(role->server->write_pause);
-        gate_await_begin(node);
+        progress_await_begin(node);
         slot_notices_hand_over(&role->seat->face, node, true);
     }
     if ((actions & ROLE_RELEASES) != 0) {
         log_notice("Writes are no longer paused.");
         write_pause_end(role->server->write_pause);
-        gate_await_end(node);
+        progress_await_end(node);
         slot_notices_hand_over(&role->seat->face, node, false);
     }
     if ((actions & ROLE_TELLS) != 0) {

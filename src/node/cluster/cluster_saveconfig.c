@@ -4,6 +4,8 @@
 #include "base/io/write_check.h"
 #include "base/memory.h"
 #include "node/cluster/cluster_role.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/request/session.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/state/deadlines.h"
 

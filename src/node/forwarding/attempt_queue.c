@@ -4,7 +4,11 @@
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/overdue.h"
+#include "node/worker/admission/slot_admission.h"
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/running/delays.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/connection_state.h"
 
 /* Per worker. Sets of slots whose hashes collide share a queue. */
 #define QUEUES 1024

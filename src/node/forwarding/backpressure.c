@@ -2,6 +2,10 @@
 
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_input.h"
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/state/connection_state.h"
 
 /* Whether client-output-buffer-limit disconnects the client if its output keeps growing. */
 static bool has_limit(const struct connection *connection) {

@@ -5,6 +5,7 @@
 #include "node/forwarding/command_reach.h"
 #include "node/forwarding/fanout_kinds.h"
 #include "node/worker/admission/route.h"
+#include "node/worker/admission/slot_admission.h"
 #include "node/worker/request/databases.h"
 #include "node/worker/session/tracking_commands.h"
 
@@ -93,7 +94,7 @@ static void add_command(struct search *search, uint32_t database,
     } else if (UNLIKELY(row->databases.first != 0) &&
                destination_swaps_spread(search->connection, command)) {
         add_all_slots(search);
-    } else if (!route_is_about_database(row)) {
+    } else if (!needs_whole_database(row)) {
         cluster_each_owning_slot(search->connection, database, command, add_slot, search);
     } else if ((row->rules & RULE_FLUSHES_ALL) == 0 &&
                cluster_keeps_whole(search->cluster, database)) {
@@ -158,7 +159,7 @@ static bool add_any(struct search *search, uint32_t database, const struct queue
     }
     const struct command_reach *row = command_reach_of(search->cluster, command);
     if (row->reach == REACH_OWN) {
-        const bool needs_shard = route_is_about_data(command->command->command);
+        const bool needs_shard = needs_data(command->command->command);
         if (needs_shard) {
             add_command(search, database, command);
         }
@@ -169,7 +170,7 @@ static bool add_any(struct search *search, uint32_t database, const struct queue
     const bool needs_more = spans_nodes && !(is_queued && row->is_queued_anywhere);
     search->needs_saves |=
         spans_nodes && is_queued && (row->reach == REACH_SAVES || row->fanout == &fanout_lastsave);
-    if (needs_more && is_queued && route_is_about_database(command->command->command)) {
+    if (needs_more && is_queued && needs_whole_database(command->command->command)) {
         add_all_slots(search);
     } else if (needs_more) {
         search->found = (struct destination){

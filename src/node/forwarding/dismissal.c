@@ -4,6 +4,8 @@
 #include "node/forwarding/replica_reads.h"
 #include "node/forwarding/standing.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/state/trackers.h"
 #include "node/worker/tracking/invalidation.h"
 
 /* A tool has this long between the commands with which it logs in. */

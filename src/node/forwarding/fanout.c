@@ -7,9 +7,12 @@
 #include "node/forwarding/destination.h"
 #include "node/forwarding/fanout_kinds.h"
 #include "node/forwarding/forwarder.h"
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/slow_commands.h"
 #include "node/worker/pubsub/monitor.h"
+#include "node/worker/running/delays.h"
 #include "node/worker/running/dispatch.h"
-#include "node/worker/session/slow_commands.h"
+#include "node/worker/state/connection_state.h"
 
 static int64_t now_ms(void) {
     return clock_monotonic_us() / US_PER_MS;
@@ -453,7 +456,7 @@ void fanout_fail(struct fanout *fanout, const struct question *question) {
     fanout_describe(fanout, question, &error);
     buffer_append_byte(&error, '\0');
     fanout_reply(fanout);
-    admission_reject(connection->home, connection, request_of(fanout)->command, error.bytes);
+    refusal_reply(connection->home, connection, request_of(fanout)->command, error.bytes);
     buffer_free(&error);
     forwarding_for(fanout)->figures.timeouts++;
     fanout_end(fanout);

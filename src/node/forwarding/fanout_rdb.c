@@ -3,6 +3,7 @@
 #include "node/forwarding/fanout_kinds.h"
 
 #include "node/forwarding/rdb_relay.h"
+#include "node/worker/connection/connection_control.h"
 
 #define SPANS_SHARDS                                                                               \
     "ERR Cannot create a single RDB file because several shards have keys. Use tarn-cluster "      \

@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/cluster/map/map_sites.h"
+#include "node/worker/connection/slow_log.h"
 
 #include <stdlib.h>
 

@@ -9,6 +9,8 @@
 #include "node/forwarding/link_vacancy.h"
 #include "node/forwarding/link_watch.h"
 #include "node/forwarding/outlet.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/request/session.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,6 +5,8 @@
 #include "node/forwarding/destination.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/request/client_counts.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/request/databases.h"
 #include "node/worker/session/transactions.h"
 
 #define ABORTED "-EXECABORT Transaction discarded because of previous errors"

@@ -16,11 +16,17 @@
 #include "node/forwarding/window.h"
 #include "node/worker/access/startup_logins.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/pubsub/monitor.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/running/delays.h"
 #include "node/worker/running/dispatch.h"
 #include "node/worker/running/mail.h"
+#include "node/worker/running/parsing.h"
 #include "node/worker/session/transactions.h"
+#include "node/worker/state/connection_state.h"
 
 static struct request *next_request(const struct connection *connection) {
     ASSERT_IN_TESTS(connection->requests->next < connection->requests->count);
@@ -262,7 +268,7 @@ void forwarder_refuse(struct connection *connection, const char *error, bool may
     const struct request *request = next_request(connection);
     connection->last_command = request->command;
     if (!may_have_run) {
-        admission_reject(connection->home, connection, request->command, error);
+        refusal_reply(connection->home, connection, request->command, error);
     } else {
         reply_error(&connection->reply, error);
         if (is_exec(request)) {

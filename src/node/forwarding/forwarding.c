@@ -9,8 +9,11 @@
 #include "node/forwarding/rdb_relay.h"
 #include "node/forwarding/standing.h"
 #include "node/worker/access/login.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/state/connection_state.h"
+#include "node/worker/tick/connection_life.h"
 
 /* ---- lifecycle ---- */
 

@@ -6,6 +6,8 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/replica_reads.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "node/forwarding/forward_link.h"
+#include "node/worker/connection/connection_output.h"
 
 /* Sends the output that the worker's subscribers have been waiting for. */
 static void release_output(struct worker *worker, struct post *post) {

@@ -2,6 +2,7 @@
 
 #include "node/forwarding/connectivity.h"
 #include "node/forwarding/outlet.h"
+#include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/tick/housekeeping.h"
 

@@ -2,8 +2,11 @@
 
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/standing.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/pubsub/monitor.h"
+#include "node/worker/state/trackers.h"
 #include "node/worker/tracking/invalidation.h"
 
 /* ---- telling ---- */

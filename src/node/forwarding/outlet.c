@@ -6,9 +6,13 @@
 #include "node/forwarding/forward_link.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/access/login.h"
+#include "node/worker/connection/connection_control.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
 #include "node/worker/running/blocking.h"
+#include "node/worker/running/delays.h"
+#include "node/worker/state/connection_state.h"
+#include "node/worker/tick/connection_life.h"
 
 #include <errno.h>
 #include <sys/uio.h>

@@ -10,12 +10,17 @@
 #include "node/forwarding/replica_reads.h"
 #include "node/forwarding/tunnel_words.h"
 #include "node/worker/access/login.h"
+#include "node/worker/admission/slot_admission.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/request/client_transaction.h"
 #include "node/worker/running/dispatch.h"
 #include "node/worker/running/mail.h"
 #include "node/worker/running/waiter.h"
 #include "node/worker/session/client_commands.h"
 #include "node/worker/session/transactions.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/deadlines.h"
 #include "node/worker/state/overload.h"
 
@@ -368,7 +373,7 @@ static void reject_stranger(struct worker *worker, struct connection *connection
     buffer_format(&error, "NOPERM The request must run on node %s:%u, which has no user '%s'%c",
                   map_facts_host(facts), map_facts_port(facts, false),
                   connection->outlet->missing_user, '\0');
-    admission_reject(worker, connection, request->command, error.bytes);
+    refusal_reply(worker, connection, request->command, error.bytes);
     buffer_free(&error);
 }
 

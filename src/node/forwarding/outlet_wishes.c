@@ -2,6 +2,7 @@
 
 #include "core/access/permit.h"
 #include "node/forwarding/tunnel_words.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/session/tracking_commands.h"

@@ -3,6 +3,8 @@
 #include "base/io/clock.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/replica_reads.h"
+#include "node/worker/running/delays.h"
+#include "node/worker/state/connection_state.h"
 
 /* The time for a healthy owner to report a timeout or a failover by itself. */
 #define OWNER_GRACE_MS 200

@@ -5,8 +5,10 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/overdue.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/request/client_transaction.h"
 #include "node/worker/session/transactions.h"
 #include "node/worker/state/read_leases.h"
+#include "node/worker/state/trackers.h"
 #include "node/worker/tracking/invalidation.h"
 
 /* Whether cluster-replica-reads is `lease` on this node. */

@@ -4,6 +4,8 @@
 #include "node/forwarding/destination.h"
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/outlet.h"
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/state/trackers.h"
 #include "node/worker/tracking/invalidation.h"
 
 /* ---- lifecycle ---- */

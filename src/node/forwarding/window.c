@@ -2,7 +2,10 @@
 
 #include "node/forwarding/forwarder.h"
 #include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/running/look_ahead.h"
+#include "node/worker/running/parsing.h"
+#include "node/worker/state/connection_state.h"
 
 /* A shorter stretch in the middle of a list is unlikely to continue for long. */
 #define STRETCH_REQUESTS_MIN 8

@@ -6,6 +6,7 @@
 #include "node/moves/move_libraries.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/slots/move_payload.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/read_leases.h"
 
 #include <stdio.h>
@@ -92,9 +93,9 @@ void batch_intake_take(struct batch_intake *intake, struct span payload) {
 
 static void set_keeping(struct batch_intake *intake, bool is_keeping) {
     if (is_keeping && !intake->is_keeping) {
-        gate_await_begin(intake->moves->node);
+        progress_await_begin(intake->moves->node);
     } else if (!is_keeping && intake->is_keeping) {
-        gate_await_end(intake->moves->node);
+        progress_await_end(intake->moves->node);
     }
     intake->is_keeping = is_keeping;
 }

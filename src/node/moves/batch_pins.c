@@ -2,6 +2,7 @@
 
 #include "core/store/pinned_slots.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/stop.h"
 
 /* The end of a pin wakes nobody, so the thread looks again after this time. */
@@ -49,7 +50,7 @@ static void look_at_pins(void *context) {
 /* Starts or stops asking the replicas' links to hurry. */
 static void set_keeping(struct batch_pins *wait, struct node *node, bool is_keeping) {
     if (is_keeping != wait->is_keeping) {
-        (is_keeping ? gate_await_begin : gate_await_end)(node);
+        (is_keeping ? progress_await_begin : progress_await_end)(node);
     }
     wait->is_keeping = is_keeping;
 }

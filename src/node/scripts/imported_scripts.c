@@ -4,6 +4,7 @@
 #include "node/worker/cold/intake.h"
 #include "node/worker/running/crash_details.h"
 #include "node/worker/running/dispatch.h"
+#include "node/worker/tick/connection_life.h"
 
 #include <string.h>
 

@@ -1,7 +1,9 @@
 #include "node/scripts/isolation.h"
 
 #include "node/scripts/scripts.h"
+#include "node/worker/admission/pin_waits.h"
 #include "node/worker/admission/route.h"
+#include "node/worker/running/stop_runner.h"
 #include "node/worker/state/cluster.h"
 
 /* ---- statistics ---- */

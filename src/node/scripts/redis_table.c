@@ -112,7 +112,7 @@ static bool admit(const struct script_run *run, const struct queued_command *com
         }
         refusal = "ERR Write commands are not allowed from read-only scripts.";
     }
-    admission_reject(run->worker, run->connection, command->command, refusal);
+    refusal_reply(run->worker, run->connection, command->command, refusal);
     return false;
 }
 
@@ -164,7 +164,7 @@ static bool execute(struct script_run *run, const struct span *args, uint32_t ar
         return true;
     }
     if (!batch_memory_admit(worker, command.command->command)) {
-        admission_reject(worker, connection, command.command, BATCH_MEMORY_OOM);
+        refusal_reply(worker, connection, command.command, BATCH_MEMORY_OOM);
         return true;
     }
     if (!begin_command(run, command.command->command)) {

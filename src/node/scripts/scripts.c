@@ -2,8 +2,10 @@
 
 #include "base/memory.h"
 #include "node/worker/admission/admission.h"
+#include "node/worker/admission/slot_admission.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/request/script_evidence.h"
+#include "node/worker/request/script_footprint.h"
 #include "node/worker/state/cluster.h"
 
 struct scripts *scripts_new(void) {
@@ -135,7 +137,7 @@ const char *scripts_refusal(const struct script_run *run, bool by_ro) {
         !connection_sees_one_server(run->connection)) {
         return "ERR Can not run script on cluster, 'no-cluster' flag is set.";
     }
-    if ((run->flags & SCRIPT_ALLOW_STALE) == 0 && UNLIKELY(admission_is_cut_off(node))) {
+    if ((run->flags & SCRIPT_ALLOW_STALE) == 0 && UNLIKELY(node_is_cut_off(node))) {
         return ADMISSION_CUT_OFF;
     }
     if ((run->flags & (SCRIPT_HAS_FLAGS | SCRIPT_NO_WRITES)) != SCRIPT_HAS_FLAGS) {

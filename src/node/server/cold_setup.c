@@ -230,9 +230,9 @@ void cold_setup_watch(struct server *server) {
     }
     const bool takes_all = atomic_load(&server->saving) == NULL || node_shows_as_replica(node);
     atomic_store(&node_cold(node)->disk_room,
-                 takes_all ? cold_budget_room_max(&budget)
-                           : cold_budget_room(&budget, node_heap_bytes(node) +
-                                                           compressing_hidden_bytes(node)));
+                 takes_all
+                     ? cold_budget_room_max(&budget)
+                     : cold_budget_room(&budget, node_heap_bytes(node) + node_hidden_bytes(node)));
 }
 
 /* Logs once each way in which the options do not suit values on disk. */

@@ -7,6 +7,7 @@
 #include "base/paging.h"
 #include "base/protocol/info_fields.h"
 #include "node/worker/state/worker.h"
+#include "node/worker/tick/worker_setup.h"
 
 #include <inttypes.h>
 #include <unistd.h>

@@ -19,6 +19,8 @@
 #include "node/snapshot/saving.h"
 #include "node/worker/slots/compacting.h"
 #include "node/worker/state/worker.h"
+#include "node/worker/tick/listeners.h"
+#include "node/worker/tick/worker_setup.h"
 
 #include <errno.h>
 #include <unistd.h>

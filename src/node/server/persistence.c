@@ -26,6 +26,8 @@
 #include "node/worker/connection/gate.h"
 #include "node/worker/slots/loading.h"
 #include "node/worker/slots/memory_warning.h"
+#include "node/worker/state/progress.h"
+#include "node/worker/store/recording.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -568,7 +570,7 @@ static int open_log(struct server *server, struct saving_plan *plan) {
     bool goes_on = start_goes_on(&found);
     struct oplog_plan log = {
         .disk = persistence->log_folder,
-        .progress = gate_progress,
+        .progress = progress_of_log,
         .context = &server->node,
     };
     stop_visit(&server->node, plan->log_is_memory ? read_memory_log_options : read_log_options,
@@ -625,7 +627,7 @@ static void attach_log(void *context) {
         oplog_set_sync(beginning->log, saving_sync(&beginning->server->options->server));
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        gate_configure(node->workers[i]);
+        recording_configure(node->workers[i]);
         gate_follow(node->workers[i]);
     }
 }

@@ -46,14 +46,20 @@
 #include "node/worker/cold/cold_threads.h"
 #include "node/worker/connection/budgets.h"
 #include "node/worker/connection/client_ids.h"
+#include "node/worker/connection/denial_log.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/slow_log.h"
 #include "node/worker/hot/hot_tracking.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/slots/compacting.h"
 #include "node/worker/slots/cutting.h"
+#include "node/worker/slots/measuring.h"
 #include "node/worker/slots/memory_warning.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/worker.h"
 #include "node/worker/tick/listeners.h"
+#include "node/worker/tick/tick.h"
+#include "node/worker/tick/worker_setup.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -157,7 +163,7 @@ static void node_init(struct server *server) {
     node->links = link_clients(server);
     cutting_turn_init(&node->cutting_turn);
     stop_init(&node->stop);
-    quorum_init(&node->quorum, quorum_gate_progress, node);
+    quorum_init(&node->quorum, progress_of_quorum, node);
     slow_log_init(&node->slow_log);
     node->info_history = info_history_new();
     node->hot_keys = hot_keys_new(node->worker_count);

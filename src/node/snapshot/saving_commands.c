@@ -2,6 +2,7 @@
  * other clients go on. */
 #include "node/config/parts.h"
 #include "node/snapshot/saving.h"
+#include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
 
 #define IN_PROGRESS "ERR Background save already in progress"

@@ -35,7 +35,9 @@
 #include "node/snapshot/sync_marker.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/store/notes.h"
+#include "node/worker/store/recording.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -195,7 +197,7 @@ static void attach(struct saving *saving, struct oplog *log) {
     node_state_writable(node)->log_gates = log != NULL && saving->log_kind == SAVING_LOG_KEPT;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         node->workers[i]->appended = 0;
-        gate_configure(node->workers[i]);
+        recording_configure(node->workers[i]);
         loop_wake(node->workers[i]->loop);
     }
     saving->links.unlock(saving->links.context);
@@ -300,7 +302,7 @@ static bool open_log(struct saving *saving, const struct log_place *place, struc
         .sync = is_memory ? OPLOG_SYNC_NO : saving_sync(saving_options(saving)),
         .direct = is_memory ? OPLOG_DIRECT_NO : saving_direct(saving_options(saving)),
         .segment_bytes = saving_log_segment_bytes(saving, saving->log_kind),
-        .progress = gate_progress,
+        .progress = progress_of_log,
         .context = &saving->server->node,
     };
     log_place_set(place, &plan);

@@ -10,6 +10,8 @@
 #include "node/snapshot/replication.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/state/progress.h"
+#include "node/worker/store/recording.h"
 
 #include <errno.h>
 
@@ -103,7 +105,7 @@ static struct oplog *open_next(const struct log_switch *change, const struct log
         .disk = change->folder,
         .sync = OPLOG_SYNC_NO,
         .segment_bytes = saving_log_segment_bytes(saving, change->kind),
-        .progress = gate_progress,
+        .progress = progress_of_log,
         .context = &saving->server->node,
     };
     log_place_set(place, &plan);
@@ -126,7 +128,7 @@ static void attach(const struct log_switch *change, struct oplog *log) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         if (!goes_on) {
             node->workers[i]->appended = 0;
-            gate_configure(node->workers[i]);
+            recording_configure(node->workers[i]);
         }
         loop_wake(node->workers[i]->loop);
     }

@@ -7,6 +7,7 @@
 #include "base/logger.h"
 #include "node/snapshot/replication.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/state/progress.h"
 
 #include <errno.h>
 
@@ -31,7 +32,7 @@ static void update_limit(struct saving *saving, struct oplog *log) {
                     "memory until the disk catches up.");
     }
     if (has_changed) {
-        gate_progress(&saving->server->node);
+        progress_of_log(&saving->server->node);
     }
 }
 

@@ -1,6 +1,8 @@
 #include "node/snapshot/write_pause.h"
 
+#include "node/worker/connection/connection_control.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/worker.h"
 
 void write_pause_begin(struct write_pause *pause) {
@@ -9,7 +11,7 @@ void write_pause_begin(struct write_pause *pause) {
     if (pause->holders++ > 0) {
         return;
     }
-    gate_await_begin(node);
+    progress_await_begin(node);
     pause->mode = atomic_load(&node_state(node)->pause_mode);
     pause->until_ms = atomic_load(&node_state(node)->pause_until_ms);
     if (pause->mode == PAUSE_NONE) {
@@ -29,7 +31,7 @@ void write_pause_end(struct write_pause *pause) {
     if (--pause->holders > 0) {
         return;
     }
-    gate_await_end(node);
+    progress_await_end(node);
     atomic_store(&node_state_writable(node)->pause_mode, pause->mode);
     atomic_store(&node_state_writable(node)->pause_until_ms, pause->until_ms);
     for (uint32_t i = 0; i < node->worker_count; i++) {

@@ -6,6 +6,8 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
 #include "node/transactions/scratch.h"
+#include "node/worker/running/delays.h"
+#include "node/worker/state/connection_state.h"
 
 /* One shard's part in the wait. */
 struct shard_wait {

@@ -9,6 +9,7 @@
 #include "node/transactions/resolver.h"
 #include "node/transactions/scatter.h"
 #include "node/transactions/scratch.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/running/dispatch.h"
 
 /* ---- on the entry node ---- */

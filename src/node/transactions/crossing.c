@@ -14,11 +14,15 @@
 #include "node/transactions/carrying.h"
 #include "node/transactions/step_sending.h"
 #include "node/worker/access/permission.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/slow_commands.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
 #include "node/worker/request/client_counts.h"
-#include "node/worker/session/slow_commands.h"
+#include "node/worker/request/client_transaction.h"
 #include "node/worker/session/transactions.h"
+#include "node/worker/state/connection_state.h"
 
 /* Added to cluster-forward-timeout, so that a shard's own error comes first. */
 #define STEP_GRACE_MS 1000

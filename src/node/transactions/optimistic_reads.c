@@ -6,6 +6,8 @@
 #include "core/transactions/read_set.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/replica_reads.h"
+#include "node/worker/admission/pin_waits.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/running/dispatch.h"
 #include "node/worker/state/deadlines.h"
 

@@ -5,6 +5,7 @@
 #include "node/forwarding/tunnel_words.h"
 #include "node/transactions/step_words.h"
 #include "node/worker/access/login.h"
+#include "node/worker/request/client_transaction.h"
 #include "node/worker/session/transactions.h"
 
 #define SEPARATOR '\n'

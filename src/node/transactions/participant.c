@@ -10,9 +10,12 @@
 #include "node/forwarding/forward_link.h"
 #include "node/forwarding/outlet.h"
 #include "node/transactions/resolver.h"
+#include "node/worker/admission/pin_waits.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/request/client_transaction.h"
 #include "node/worker/running/waiter.h"
 #include "node/worker/session/transactions.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/read_leases.h"
 
 #include <stdio.h>
@@ -114,7 +117,7 @@ void participant_free(struct connection *connection) {
         transaction_drop(connection->home, connection);
     }
     if (participant->awaits_reports) {
-        gate_await_end(connection->home->node);
+        progress_await_end(connection->home->node);
     }
     list_remove(&participant->link);
     buffer_free(&participant->first);
@@ -356,7 +359,7 @@ enum participant_keeping participant_keep(struct connection *connection) {
     }
     if (!participant->awaits_reports) {
         participant->awaits_reports = true;
-        gate_await_begin(node);
+        progress_await_begin(node);
     }
     if (!participant->core.is_keeping || participant->kept_log != state->log) {
         gate_add(worker);

@@ -9,8 +9,11 @@
 #include "node/transactions/optimistic_reads.h"
 #include "node/transactions/plan.h"
 #include "node/transactions/stretch_plan.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/pubsub/monitor.h"
+#include "node/worker/running/delays.h"
 #include "node/worker/running/dispatch.h"
+#include "node/worker/state/connection_state.h"
 
 struct pipelined_reads {
     struct remote_operation operation;

@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "node/forwarding/inlet.h"
 #include "node/worker/admission/route.h"
+#include "node/worker/admission/slot_admission.h"
 #include "node/worker/request/client_counts.h"
 #include "node/worker/request/databases.h"
 #include "node/worker/request/script_evidence.h"
@@ -61,8 +62,8 @@ static bool needs_all_slots(const struct plan *plan, const struct plan_command *
     if (destination_swaps_spread(plan->connection, &planned->command)) {
         return true;
     }
-    return route_is_about_database(row) && ((row->rules & RULE_FLUSHES_ALL) != 0 ||
-                                            !cluster_keeps_whole(cluster, planned->database));
+    return needs_whole_database(row) && ((row->rules & RULE_FLUSHES_ALL) != 0 ||
+                                         !cluster_keeps_whole(cluster, planned->database));
 }
 
 /* Adds the shards of one command about data. */
@@ -77,7 +78,7 @@ static void reach_command(const struct plan *plan, const struct plan_command *pl
             own.count += has_slots;
         }
     }
-    if (!route_is_about_database(planned->command.command->command)) {
+    if (!needs_whole_database(planned->command.command->command)) {
         cluster_each_owning_slot(plan->connection, planned->database, &planned->command, reach_slot,
                                  &own);
     }
@@ -133,7 +134,7 @@ static void make_parts(struct plan *plan) {
         reach_slot(&reach, transaction->tunnels[i].slot);
     }
     for (uint32_t i = 0; i < plan->commands_count; i++) {
-        if (route_is_about_data(plan->commands[i].command.command->command)) {
+        if (needs_data(plan->commands[i].command.command->command)) {
             reach_command(plan, &plan->commands[i], &reach);
         }
     }
@@ -374,7 +375,7 @@ static void cut_over_shards(struct plan *plan, struct plan_command *planned) {
 
 void plan_cut(struct plan *plan, struct plan_command *planned) {
     const struct command *row = planned->command.command->command;
-    if (!route_is_about_data(row)) {
+    if (!needs_data(row)) {
         planned->merge = MERGE_FRONT;
         return;
     }

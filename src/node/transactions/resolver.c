@@ -10,6 +10,7 @@
 #include "node/transactions/participant.h"
 #include "node/transactions/resolver_relay.h"
 #include "node/transactions/step_sending.h"
+#include "node/worker/connection/connection_control.h"
 
 enum stage { STAGE_IDLE, STAGE_LISTING, STAGE_ASKING, STAGE_SETTLING };
 

@@ -6,6 +6,7 @@
 #include "node/forwarding/forwarder.h"
 #include "node/transactions/resolver.h"
 #include "node/transactions/step_sending.h"
+#include "node/worker/connection/connection_control.h"
 
 #define NUMBER_AT 1
 #define SHARD_AT (NUMBER_AT + sizeof(uint64_t))

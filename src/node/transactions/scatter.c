@@ -8,8 +8,10 @@
 #include "node/forwarding/replica_reads.h"
 #include "node/forwarding/window.h"
 #include "node/transactions/plan.h"
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/slow_commands.h"
 #include "node/worker/running/dispatch.h"
-#include "node/worker/session/slow_commands.h"
+#include "node/worker/state/connection_state.h"
 
 /* Delivered replies are freed in portions of at least this size. */
 #define GIVEN_BYTES_MIN ((size_t)64 * 1024)

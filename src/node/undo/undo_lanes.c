@@ -11,11 +11,14 @@
 #include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/request/key_holds.h"
 #include "node/worker/slots/cutting.h"
-#include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/slots/store_task.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/progress.h"
+#include "node/worker/state/shortage.h"
+#include "node/worker/store/locks.h"
 #include "node/worker/store/notes.h"
 
 /* Lanes that wait try again after this time. */
@@ -144,14 +147,14 @@ static enum difference_permit ask_for_room(struct lane *lane,
         return DIFFERENCE_GO;
     }
     compression_sweep_note_arrival(worker_store(worker));
-    if (compressing_is_possible(worker->node)) {
+    if (shortage_can_compress(worker->node)) {
         lane->asked_stores = 0;
     }
     if (node_compresses(worker->node) && lane->asked_stores != node_all_workers(worker->node)) {
         lane->compresses = true;
         return wait_for(lane, "values are being compressed");
     }
-    if (node_cold(worker->node) != NULL && spilling_is_possible(worker->node)) {
+    if (node_cold(worker->node) != NULL && shortage_can_spill(worker->node)) {
         const enum difference_permit permit = ask_for_spilling(lane, write);
         if (permit != DIFFERENCE_REFUSE) {
             return permit;
@@ -356,7 +359,7 @@ static enum difference_status confirm(struct lane *lane) {
     const bool is_synced = state->log_gates && oplog_syncs_always(state->log);
     if (state->log_gates && oplog_safe_position(state->log) < lane->appended) {
         lane->obstacle = "the append-only log cannot be written";
-    } else if (quorum_position(&node->quorum, quorum_gate_members(node) - 1, is_synced) <
+    } else if (quorum_position(&node->quorum, node_write_quorum(node) - 1, is_synced) <
                lane->appended) {
         lane->obstacle = "too few replicas are acknowledging writes";
     } else {
@@ -524,8 +527,8 @@ void undo_lanes_wait(struct undo_lanes *lanes) {
 
 void undo_lanes_confirm(struct undo_lanes *lanes) {
     struct node *node = &lanes->job->server->node;
-    gate_await_begin(node);
+    progress_await_begin(node);
     undo_lanes_begin(lanes, NULL);
     undo_lanes_wait(lanes);
-    gate_await_end(node);
+    progress_await_end(node);
 }

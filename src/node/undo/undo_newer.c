@@ -4,8 +4,10 @@
 #include "core/undo/later_writes.h"
 #include "node/undo/undo_transfer.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/stop.h"
 #include "node/worker/store/notes.h"
+#include "node/worker/store/recording.h"
 
 struct undo_newer {
     struct undo_job *job;
@@ -52,16 +54,16 @@ static void begin_watch(void *context) {
     struct undo_newer *newer = context;
     struct node *node = &newer->job->server->node;
     struct oplog *log = node_state(node)->log;
-    gate_set_watch(node, &newer->watch);
+    recording_set_watch(node, &newer->watch);
     if (log != NULL) {
         oplog_seal(log, OPLOG_NOW);
         newer->job->log_end = oplog_end_position(log);
-        gate_progress(node);
+        progress_of_log(node);
     }
 }
 
 static void end_watch(void *node) {
-    gate_set_watch(node, NULL);
+    recording_set_watch(node, NULL);
 }
 
 struct undo_newer *undo_newer_new(struct undo_job *job) {

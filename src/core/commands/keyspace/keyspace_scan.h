@@ -22,8 +22,8 @@
  * begins the slot anew, so that no key is missed when a slot has moved or a replica was promoted.
  *
  * Keys of a slot that is on its way are at two nodes. They are scanned at the owner first and then
- * at the importer, to which the owner redirects (node/worker/admission/cluster.c). A key that moves meanwhile
- * was at the owner all the time, or has reached the importer before its turn.
+ * at the importer, to which the owner redirects (node/worker/admission/slot_admission.c). A key
+ * that moves meanwhile was at the owner all the time, or has reached the importer before its turn.
  *
  * For a client that sees one server, SCAN walks as CLUSTERSCAN does. Its cursor stays below 2^53
  * for tables of up to 2^24 buckets:

@@ -45,7 +45,7 @@ struct compression {
     struct compression_visits visits;
     struct compression_sweep sweep;
     struct regrouping regrouping;
-    atomic_uint_least64_t hidden_bytes; /* published by the node: compressing_hidden_bytes() */
+    atomic_uint_least64_t hidden_bytes; /* published by the node: node_hidden_bytes() */
     int64_t demanded_ms;                /* the time of the node's last compressing_demand() */
     /* After each failure with a value that looks random, more such values are skipped. */
     uint32_t random_skips;

@@ -10,7 +10,7 @@
  *   (it is answered) <------- is done                               lets the keys go
  *
  *  1. From START to FINISH writes to the keys wait, of this node and of its log none other can
- *     come; reads go on (node/worker/slots/key_holds.h).
+ *     come; reads go on (node/worker/request/key_holds.h).
  *  2. A key is deleted after the target's OK, and only if it is still what was sent
  *     (core/store/watch.h). The client is answered when the log has that.
  *  3. A piece is at most about MIGRATE_PIECE_BYTES, or a block that is sent from where it is. One
@@ -48,8 +48,9 @@
 #include "base/io/thread.h"
 #include "core/store/cold/cold_record.h"
 #include "node/moves/migrate/migrate_target.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/request/key_holds.h"
 #include "node/worker/running/blocking.h"
-#include "node/worker/slots/key_holds.h"
 #include "node/worker/state/worker.h"
 
 #include <pthread.h>

@@ -11,6 +11,7 @@
 #include "core/store/payload/value_codec.h"
 #include "node/moves/migrate/migrate.h"
 #include "node/worker/admission/admission.h"
+#include "node/worker/admission/pin_waits.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/state/cluster.h"
 
@@ -76,7 +77,7 @@ static enum migrate_result hold_all(struct migrate_job *job) {
 /* Holds and watches the keys that exist, and notes what the target must be asked for them. */
 static enum migrate_result start(struct migrate_job *job, struct worker *worker) {
     enum migrate_result result = hold_all(job);
-    admission_refresh(worker); /* Writes to the keys wait from this tick on. */
+    refusal_refresh(worker); /* Writes to the keys wait from this tick on. */
     struct call call = call_of(job, worker);
     call.command = &migrate_commands[0]; /* So the lookups warm no value. */
     bool has_any = false;

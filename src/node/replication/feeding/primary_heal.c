@@ -9,7 +9,7 @@
 #include "node/replication/feeding/replica_links.h"
 #include "node/replication/feeding/value_step.h"
 #include "node/worker/connection/gate.h"
-#include "node/worker/slots/key_holds.h"
+#include "node/worker/request/key_holds.h"
 #include "node/worker/state/stop.h"
 
 struct healed_key {

@@ -3,7 +3,7 @@
  *
  *   OFF -> FETCHING -> OFF
  *
- *   OFF       writes to these keys wait (node/worker/slots/key_holds.h), and the replica is asked
+ *   OFF       writes to these keys wait (node/worker/request/key_holds.h), and the replica is asked
  *             for their values, as they are behind all that this node's log holds [begin]
  *   FETCHING  the values come -> they are written as any change is: log and replicas get them, too
  *             it takes longer than VALUE_WAIT_MS, or the link ends -> nothing has changed

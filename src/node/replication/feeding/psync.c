@@ -5,6 +5,7 @@
 #include "node/replication/feeding/redis_links.h"
 #include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
+#include "node/worker/connection/connection_control.h"
 #include "node/worker/state/cluster.h"
 
 bool psync_check_all_keys(struct session *session) {

@@ -16,6 +16,8 @@
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/access/startup_logins.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/denial_log.h"
 
 /* The version of Valkey from which on hashes whose fields expire have a form of its own. */
 #define VALKEY_WITH_TIMED_FIELDS 9

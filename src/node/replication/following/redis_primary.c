@@ -17,6 +17,7 @@
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/store/notes.h"
+#include "node/worker/store/recording.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -153,7 +154,7 @@ static void set_follows_redis(struct redis_primary *redis, bool follows_redis) {
     node_state_writable(node)->follows_redis = follows_redis;
     node_state_writable(node)->is_replica = !follows_redis;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        gate_configure(node->workers[i]);
+        recording_configure(node->workers[i]);
         gate_follow(node->workers[i]);
     }
 }

@@ -15,6 +15,7 @@
 #include "node/worker/slots/applying.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/redirection.h"
+#include "node/worker/store/recording.h"
 
 #include <stdio.h>
 
@@ -126,7 +127,7 @@ static void applied_further(void *context) {
 
 static void configure_workers(struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        gate_configure(node->workers[i]);
+        recording_configure(node->workers[i]);
         gate_follow(node->workers[i]);
         loop_wake(node->workers[i]->loop);
     }

@@ -12,6 +12,7 @@
 #include "node/server/server_users.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
+#include "node/worker/connection/denial_log.h"
 
 #define GENPASS_BITS_DEFAULT 256
 #define GENPASS_BITS_MAX 4096

@@ -6,6 +6,7 @@
 #include "node/scripts/long_runs.h"
 #include "node/server/commands/server_commands.h"
 #include "node/server/shutdown.h"
+#include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/session/modules.h"
 

@@ -17,6 +17,7 @@
 #include "node/server/overrides/user_overrides.h"
 #include "node/server/server_users.h"
 #include "node/worker/access/startup_logins.h"
+#include "node/worker/connection/denial_log.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/slots/slot_load.h"
 

@@ -4,6 +4,7 @@
 #include "node/server/info/memory_figures.h"
 #include "node/server/info/memory_reports.h"
 #include "node/worker/cold/cold_status.h"
+#include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/slots/compacting.h"
 

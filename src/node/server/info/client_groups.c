@@ -6,6 +6,7 @@
 #include "base/units.h"
 #include "core/access/user.h"
 #include "node/server/info/moving_rate.h"
+#include "node/worker/connection/connection_control.h"
 #include "node/worker/state/connection.h"
 #include "node/worker/state/worker.h"
 

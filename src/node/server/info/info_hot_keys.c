@@ -1,6 +1,7 @@
 /* The section "hotkeys" of INFO: Redis' fields of HOTKEYS, and the keys that the samples show. */
 #include "node/server/info/info.h"
 
+#include "node/worker/hot/hot_keys.h"
 #include "node/worker/hot/hot_tracking.h"
 
 #include <ctype.h>

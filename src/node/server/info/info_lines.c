@@ -1,6 +1,7 @@
 /* INFO's sections that have a line for each listener, command, error, database or worker. */
 #include "node/server/info/info.h"
 #include "node/server/info/memory_figures.h"
+#include "node/worker/connection/waits.h"
 
 /* Ends the line of a listener with its addresses and its port. */
 static void append_addresses(struct buffer *text, const struct option_list *bind, int64_t port) {

@@ -8,6 +8,8 @@
 #include "node/config/parts.h"
 #include "node/server/info/memory_figures.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/slots/measuring.h"
 #include "node/worker/slots/slot_load.h"
 
 #include <stdlib.h>

@@ -10,6 +10,7 @@
 #include "node/server/metrics/disk_trend.h"
 #include "node/server/metrics/exposition.h"
 #include "node/snapshot/saving.h"
+#include "node/worker/connection/slow_log.h"
 
 #include <math.h>
 

@@ -8,6 +8,7 @@
 #include "node/server/overrides/user_origins.h"
 #include "node/server/overrides/user_overrides.h"
 #include "node/worker/access/permission.h"
+#include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
 
 /* ---- changing ---- */

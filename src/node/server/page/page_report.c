@@ -9,7 +9,7 @@
 #include "node/server/web/web.h"
 #include "node/server/web/web_login.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/session/slow_commands.h"
+#include "node/worker/connection/slow_commands.h"
 
 #include <math.h>
 

@@ -14,6 +14,7 @@
 #include "node/server/web/exchanges.h"
 #include "node/server/web/web_login.h"
 #include "node/snapshot/saving.h"
+#include "node/worker/connection/denial_log.h"
 
 #include <errno.h>
 

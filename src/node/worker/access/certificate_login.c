@@ -2,6 +2,8 @@
 
 #include "base/io/tls/tls_transport.h"
 #include "node/worker/access/login.h"
+#include "node/worker/connection/denial_log.h"
+#include "node/worker/state/worker.h"
 
 struct attempt {
     struct connection *connection;

@@ -2,9 +2,13 @@
 
 #include "base/memory.h"
 #include "node/worker/access/sentinel_face.h"
-#include "node/worker/access/startup_logins.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/denial_log.h"
 #include "node/worker/pubsub/pubsub.h"
+#include "node/worker/request/session.h"
 #include "node/worker/state/trackers.h"
+
+#include <string.h>
 
 static void set_user(struct connection *connection, const struct user *user) {
     if (connection->user != user) {

@@ -11,6 +11,7 @@
 #ifndef TARN_WORKER_LOGIN_H
 #define TARN_WORKER_LOGIN_H
 
+#include "base/span.h"
 #include "node/worker/request/session.h"
 
 /* Makes the connection the default user's. It is logged in if that user needs no password. */
@@ -22,12 +23,6 @@ void login_as(struct connection *connection, const struct user *user);
 bool login_by_name(struct connection *connection, struct span name);
 /* AUTH and HELLO. False: the reply says that name and password do not fit. */
 bool login_with_password(struct session *session, struct span name, struct span password);
-
-/* Whether the connection must log in before it may run commands. */
-static inline bool login_is_missing(const struct connection *connection) {
-    return (connection->flags & CONNECTION_AUTHENTICATED) == 0 &&
-           users_need_login(&node_state(connection->home->node)->users);
-}
 
 /* Call this under a stop of all workers after node_state.users has changed, and before removed
  * users are freed. It closes the connections and replica links of removed users, and connections

@@ -1,9 +1,8 @@
 #include "node/worker/access/permission.h"
 
-#include "core/commands/keyspace/carriage.h"
-#include "node/worker/admission/route.h"
+#include "node/worker/connection/denial_log.h"
 #include "node/worker/request/databases.h"
-#include "node/worker/running/waiter.h"
+#include "node/worker/state/worker.h"
 
 #define CHANGED_SINCE_QUEUED                                                                       \
     "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC "   \
@@ -112,23 +111,16 @@ bool permission_check_request(struct worker *worker, struct connection *connecti
                : check(worker, connection, &attempt, PERMISSION_REQUEST);
 }
 
-/* The user still exists: deleting the user closes the connection, and then nobody can take the
- * waiter. A wait for a command over several shards takes nothing, and the front checks the user. */
-bool permission_denies_waiter(struct waiter *waiter) {
-    if (carriage_has(waiter->blocked.command.command->command)) {
-        return false;
-    }
-    struct command_attempt attempt =
-        attempt_of(waiter->home->node, &waiter->blocked.command, waiter->database);
-    waiter->denial = permit_command(waiter->user, &attempt);
-    return waiter->denial.reason != DENIED_NOTHING;
+struct denial permission_denial(const struct node *node, const struct user *user,
+                                const struct queued_command *command, uint32_t database) {
+    const struct command_attempt attempt = attempt_of(node, command, database);
+    return permit_command(user, &attempt);
 }
 
-void permission_answer_waiter(struct connection *connection, const struct waiter *waiter) {
-    if (waiter->denial.reason != DENIED_NOTHING) {
-        struct command_attempt attempt = permission_attempt(connection, &waiter->blocked.command);
-        refuse(connection->home, connection, &attempt, waiter->denial, PERMISSION_REQUEST);
-    }
+void permission_refuse(struct connection *connection, const struct queued_command *command,
+                       struct denial denial) {
+    const struct command_attempt attempt = permission_attempt(connection, command);
+    refuse(connection->home, connection, &attempt, denial, PERMISSION_REQUEST);
 }
 
 bool permission_allows_request(const struct connection *connection, const struct request *request) {

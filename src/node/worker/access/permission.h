@@ -7,7 +7,9 @@
 #ifndef TARN_WORKER_PERMISSION_H
 #define TARN_WORKER_PERMISSION_H
 
+#include "core/access/permit.h"
 #include "node/worker/request/session.h"
+#include "node/worker/state/connection.h"
 
 struct waiter;
 
@@ -40,10 +42,11 @@ static inline bool permission_confines(const struct connection *connection,
     return !permit_unnamed_keys(connection->user, &attempt);
 }
 
-/* Whether a blocked command whose key is ready must not run any more. The waiter keeps the reason.
- * Thread: the one that has taken the waiter. */
-bool permission_denies_waiter(struct waiter *waiter);
-/* Writes the error of such a command and logs it, if there is one. At home. */
-void permission_answer_waiter(struct connection *connection, const struct waiter *waiter);
+/* Checks a blocked command again before it runs. Writes and logs nothing. Any worker. */
+struct denial permission_denial(const struct node *node, const struct user *user,
+                                const struct queued_command *command, uint32_t database);
+/* Writes the error for such a denial, and adds it to ACL LOG. At home. */
+void permission_refuse(struct connection *connection, const struct queued_command *command,
+                       struct denial denial);
 
 #endif

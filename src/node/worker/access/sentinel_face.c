@@ -1,9 +1,9 @@
 #include "node/worker/access/sentinel_face.h"
 
-#include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
-#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/request/session.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/subscriptions.h"
 
 #include <openssl/crypto.h>
 

@@ -14,11 +14,11 @@
 #ifndef TARN_WORKER_SENTINEL_FACE_H
 #define TARN_WORKER_SENTINEL_FACE_H
 
+#include "base/span.h"
 #include "node/worker/request/session.h"
 
 /* Limits of a client that may not have logged in. */
 #define SENTINEL_SUBSCRIPTIONS_MAX 64
-#define SENTINEL_OUTPUT_BYTES_MAX ((size_t)1024 * 1024)
 
 /* Whether the Sentinel port has the command or subcommand. */
 bool sentinel_face_has(const struct command_entry *entry);

@@ -1,9 +1,10 @@
 #include "node/worker/access/startup_logins.h"
 
-#include "base/io/tls/tls_transport.h"
 #include "node/worker/access/certificate_login.h"
 #include "node/worker/access/login.h"
 #include "node/worker/state/cluster.h"
+
+#include <string.h>
 
 /* Whether a member answers the command without waiting for the leader. Such a reply does not depend
  * on overrides, or on forwarding. */

@@ -2,13 +2,15 @@
 
 #include "base/io/clock.h"
 #include "base/io/files.h"
-#include "base/logger.h"
 #include "base/units.h"
-#include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/access/startup_logins.h"
 #include "node/worker/admission/feature_admission.h"
+#include "node/worker/admission/pin_waits.h"
+#include "node/worker/admission/slot_admission.h"
+#include "node/worker/admission/slot_holds.h"
+#include "node/worker/admission/write_pacing.h"
 #include "node/worker/cold/compressing.h"
 #include "node/worker/cold/expansion.h"
 #include "node/worker/cold/fetching.h"
@@ -16,19 +18,22 @@
 #include "node/worker/connection/gate.h"
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
-#include "node/worker/pubsub/pubsub.h"
-#include "node/worker/request/client_counts.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/request/key_holds.h"
 #include "node/worker/request/script_needs.h"
-#include "node/worker/running/blocking.h"
-#include "node/worker/running/long_reads.h"
-#include "node/worker/running/serving.h"
-#include "node/worker/session/transactions.h"
 #include "node/worker/slots/cutting.h"
-#include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/redirection.h"
+#include "node/worker/state/subscriptions.h"
+
+#include <string.h>
+
+/* An open KEYS slows every write, and keeps state for each changed slot. That can exceed 1 MB even
+ * if no key matches. */
+#define KEYS_READS_MAX 2
 
 /* The situations in which a command is checked. */
 enum context {
@@ -59,67 +64,6 @@ struct applicant {
 
 /* ---- refusals ---- */
 
-/* A refused EXEC ends the transaction: the error says so, and why. */
-static void reword_exec(struct worker *worker, struct connection *connection, size_t reply_at) {
-    struct buffer *buffer = &connection->reply.buffer;
-    struct span text = span_of(buffer->bytes + reply_at + 1, buffer->length - reply_at - 3);
-    const size_t general = sizeof("ERR ") - 1;
-    if (text.length > general && memcmp(text.bytes, "ERR ", general) == 0) {
-        text = span_of(text.bytes + general, text.length - general);
-    }
-    struct buffer reason = BUFFER_EMPTY;
-    buffer_append_span(&reason, text);
-    buffer->length = reply_at;
-    reply_error_format(&connection->reply, "EXECABORT Transaction discarded because of: %.*s",
-                       (int)reason.length, reason.bytes);
-    buffer_free(&reason);
-    if (connection->transaction != NULL) {
-        transaction_drop(worker, connection);
-    }
-}
-
-/* Counts the refusal, and spoils the open transaction. The error is in the reply already. */
-__attribute__((noinline)) static void count_refusal(struct worker *worker,
-                                                    struct connection *connection,
-                                                    const struct command_entry *command,
-                                                    size_t reply_at) {
-    if (connection_in_multi(connection)) {
-        connection->transaction->is_aborted = true;
-    }
-    if (command != NULL) {
-        worker->executor.statistics[command->number].rejected++;
-    }
-    struct request_list *list = connection->requests;
-    if (client_counts_are_remote(connection)) {
-        client_counts_exclude(worker, &(struct counted_reply){.command = command,
-                                                              .reply = &connection->reply,
-                                                              .at = reply_at,
-                                                              .is_rejected = true});
-    } else if (list != NULL && list->next < list->count) {
-        list->items[list->next].is_rejected = true;
-    }
-    const struct buffer *buffer = &connection->reply.buffer;
-    executor_count_error(&worker->executor,
-                         span_of(buffer->bytes + reply_at + 1, buffer->length - reply_at - 3));
-}
-
-/* The same; EXEC says that it was refused, and why. */
-__attribute__((noinline)) static void refused(struct worker *worker, struct connection *connection,
-                                              const struct command_entry *command,
-                                              size_t reply_at) {
-    if (command != NULL && (command->command->rules & RULE_RUNS_QUEUE) != 0) {
-        reword_exec(worker, connection, reply_at);
-    }
-    count_refusal(worker, connection, command, reply_at);
-}
-
-void admission_reject(struct worker *worker, struct connection *connection,
-                      const struct command_entry *command, const char *error) {
-    size_t reply_at = connection->reply.buffer.length;
-    reply_error(&connection->reply, error);
-    refused(worker, connection, command, reply_at);
-}
-
 /* Answers ADMISSION_HELD, and notes what the request waits for. */
 static enum admission held_for(struct worker *worker, enum hold cause) {
     worker->hold_cause = cause;
@@ -128,10 +72,10 @@ static enum admission held_for(struct worker *worker, enum hold cause) {
 
 /* Refuses the applicant with an error. */
 static enum admission refuse(const struct applicant *applicant, const char *error) {
-    admission_reject(applicant->worker, applicant->connection,
-                     applicant->request != NULL ? applicant->request->command
-                                                : applicant->command->command,
-                     error);
+    refusal_reply(applicant->worker, applicant->connection,
+                  applicant->request != NULL ? applicant->request->command
+                                             : applicant->command->command,
+                  error);
     return ADMISSION_REFUSED;
 }
 
@@ -149,9 +93,10 @@ static struct request *next_request(const struct connection *connection) {
 
 /* ---- backlogs ---- */
 
-/* Clients that wait for a ready key come first, and may need a stop. */
+/* Clients that wait for a ready key come first. The run stage has served those that need no
+ * stop. */
 static enum admission for_ready_keys(const struct applicant *applicant) {
-    return hold_if(!serving_step(applicant->worker), applicant, HOLD_READY_KEYS);
+    return hold_if(applicant->worker->serving_needs_stop, applicant, HOLD_READY_KEYS);
 }
 
 /* While memory runs out, a stop runs no further request before clients have been evicted. */
@@ -221,53 +166,6 @@ static enum admission for_snapshot(const struct applicant *applicant) {
 
 /* ---- who asks, and what for ---- */
 
-/* A web browser was made to talk to us: what follows may be commands that somebody wrote into a
- * page. */
-static bool is_web_request(struct span word) {
-    return span_is(word, "post") || span_is(word, "host:");
-}
-
-static void reply_unknown_command(struct reply *reply, const struct span *args,
-                                  uint32_t args_count) {
-    struct buffer quoted = BUFFER_EMPTY;
-    for (uint32_t i = 1; i < args_count && quoted.length < QUOTED_BYTES_MAX; i++) {
-        struct span word = quoted_part(args[i], QUOTED_BYTES_MAX - quoted.length);
-        buffer_format(&quoted, "'%.*s' ", (int)word.length, word.bytes);
-    }
-    struct span name = quoted_part(args[0], QUOTED_BYTES_MAX);
-    reply_error_format(reply, "ERR unknown command '%.*s', with args beginning with: %.*s",
-                       (int)name.length, name.bytes, (int)quoted.length,
-                       quoted.bytes == NULL ? "" : quoted.bytes);
-    buffer_free(&quoted);
-}
-
-/* A command or subcommand that there is not. */
-__attribute__((noinline)) static void
-reply_unknown(struct worker *worker, struct connection *connection, const struct request *request) {
-    const struct span *args = request_args(connection, request);
-    if (is_web_request(args[0])) {
-        log_warning("Possible SECURITY ATTACK detected: received POST or Host: from %s, which "
-                    "indicates an HTTP request to the Redis port. Connection aborted.",
-                    connection->peer);
-        connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
-        if (connection->home == worker) {
-            connection_close(connection); /* With the answers that it did not get yet. */
-        }
-        return;
-    }
-    size_t reply_at = connection->reply.buffer.length;
-    if (request->container != NULL) {
-        struct span word = quoted_part(args[1], QUOTED_BYTES_MAX);
-        char container[COMMAND_TITLE_BYTES];
-        reply_error_format(&connection->reply, "ERR unknown subcommand '%.*s'. Try %s HELP.",
-                           (int)word.length, word.bytes,
-                           command_title(request->container, container));
-    } else {
-        reply_unknown_command(&connection->reply, args, request->args_count);
-    }
-    refused(worker, connection, NULL, reply_at);
-}
-
 static bool needs_login(const struct command_entry *entry) {
     return (entry->command->flags & COMMAND_NO_AUTH) == 0 &&
            (entry->command->rules & RULE_LOGS_IN) == 0;
@@ -293,7 +191,7 @@ static enum admission for_user(const struct applicant *applicant) {
     }
     size_t reply_at = connection->reply.buffer.length;
     if (UNLIKELY(!permission_check_request(applicant->worker, connection, request))) {
-        refused(applicant->worker, connection, request->command, reply_at);
+        refusal_end(applicant->worker, connection, request->command, reply_at);
         return ADMISSION_REFUSED;
     }
     return ADMISSION_GRANTED;
@@ -326,7 +224,7 @@ static enum admission for_listener(const struct applicant *applicant) {
                        "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING "
                        "/ QUIT / RESET are allowed in this context",
                        entry->full_name);
-    refused(applicant->worker, connection, entry, reply_at);
+    refusal_end(applicant->worker, connection, entry, reply_at);
     return ADMISSION_REFUSED;
 }
 
@@ -348,14 +246,14 @@ static enum admission for_command(const struct applicant *applicant) {
         return ADMISSION_GRANTED;
     }
     if (UNLIKELY(entry == NULL)) {
-        reply_unknown(applicant->worker, connection, request);
+        refusal_reply_unknown(applicant->worker, connection, request);
         return ADMISSION_REFUSED;
     }
     size_t reply_at = connection->reply.buffer.length;
     if (UNLIKELY(!command_arity_fits(entry->command, request->args_count))) {
         reply_error_format(&connection->reply, "ERR wrong number of arguments for '%s' command",
                            entry->full_name);
-        refused(applicant->worker, connection, entry, reply_at);
+        refusal_end(applicant->worker, connection, entry, reply_at);
         return ADMISSION_REFUSED;
     }
     const char *refusal =
@@ -376,7 +274,7 @@ bool admission_check_user(struct worker *worker, struct connection *connection,
     bool is_in_script = (connection->flags & CONNECTION_IN_SCRIPT) != 0;
     if (!permission_check(worker, connection, command,
                           is_in_script ? PERMISSION_SCRIPT : PERMISSION_EXEC)) {
-        count_refusal(worker, connection, command->command, reply_at);
+        refusal_count(worker, connection, command->command, reply_at);
         return false;
     }
     return true;
@@ -487,7 +385,7 @@ static bool redirect(struct worker *worker, struct connection *connection,
     }
     size_t reply_at = connection->reply.buffer.length;
     reply_error(&connection->reply, error);
-    count_refusal(worker, connection, entry, reply_at);
+    refusal_count(worker, connection, entry, reply_at);
     return true;
 }
 
@@ -505,7 +403,7 @@ static bool refuse_as_replica(struct worker *worker, struct connection *connecti
     } else if ((flags & COMMAND_READONLY) != 0 && node->cluster != NULL &&
                node->cluster->state.is_fenced) {
         refusal = ADMISSION_DOWN;
-    } else if ((flags & COMMAND_STALE) == 0 && admission_is_cut_off(node)) {
+    } else if ((flags & COMMAND_STALE) == 0 && node_is_cut_off(node)) {
         refusal =
             (connection->flags & CONNECTION_IN_SCRIPT) != 0 ? STALE_IN_SCRIPT : ADMISSION_CUT_OFF;
     } else if (node_has_flag(node, NODE_IS_INCOMPLETE) && (flags & COMMAND_LOADING) == 0 &&
@@ -513,7 +411,7 @@ static bool refuse_as_replica(struct worker *worker, struct connection *connecti
         refusal = LOADING;
     }
     if (refusal != NULL) {
-        admission_reject(worker, connection, entry, refusal);
+        refusal_reply(worker, connection, entry, refusal);
     }
     return refusal != NULL;
 }
@@ -554,7 +452,7 @@ static void refuse_for_room(struct worker *worker, struct connection *connection
     worker->node->describe_shortage(worker->node, &reason);
     reply_error_format(&connection->reply, "MISCONF %.*s", (int)reason.length, reason.bytes);
     buffer_free(&reason);
-    refused(worker, connection, entry, reply_at);
+    refusal_end(worker, connection, entry, reply_at);
 }
 
 /* Refuses what the node cannot do now: commands that need the data while it is loading or fenced,
@@ -570,7 +468,7 @@ __attribute__((noinline)) static bool refuse_for_state(struct worker *worker,
         if ((flags & COMMAND_LOADING) != 0) {
             return false;
         }
-        admission_reject(worker, connection, entry, LOADING);
+        refusal_reply(worker, connection, entry, LOADING);
         return true;
     }
     if (node_is_led(node) && refuse_as_replica(worker, connection, entry, flags)) {
@@ -578,7 +476,7 @@ __attribute__((noinline)) static bool refuse_for_state(struct worker *worker,
     }
     /* Reads without a key, such as SCAN, need no lease. */
     if (worker->lacks_lease && (flags & COMMAND_READONLY) != 0 && node->cluster->state.is_fenced) {
-        admission_reject(worker, connection, entry, ADMISSION_DOWN);
+        refusal_reply(worker, connection, entry, ADMISSION_DOWN);
         return true;
     }
     if (!is_write && (entry->command->rules & RULE_TELLS_HEALTH) == 0) {
@@ -587,7 +485,7 @@ __attribute__((noinline)) static bool refuse_for_state(struct worker *worker,
     bool deletes = may_delete(worker, connection, entry);
     if (node_has_flag(node, NODE_REFUSES_WRITES) &&
         !(deletes && node_has_flag(node, NODE_REFUSES_FOR_ROOM))) {
-        admission_reject(worker, connection, entry, SNAPSHOT_FAILED);
+        refusal_reply(worker, connection, entry, SNAPSHOT_FAILED);
         return true;
     }
     if (node_log_is_at_max(node) && !deletes) {
@@ -595,14 +493,14 @@ __attribute__((noinline)) static bool refuse_for_state(struct worker *worker,
         return true;
     }
     if (is_write && !deletes && replicas_lack_space(node, connection)) {
-        admission_reject(worker, connection, entry, REPLICAS_LACK_SPACE);
+        refusal_reply(worker, connection, entry, REPLICAS_LACK_SPACE);
         return true;
     }
     int error = state->log == NULL || !state->log_gates ? 0 : oplog_error(state->log);
     if (error == 0 || (deletes && file_lacks_room(error))) {
         bool is_refused = is_write && !admission_has_replicas(node);
         if (is_refused) {
-            admission_reject(worker, connection, entry, NO_REPLICAS);
+            refusal_reply(worker, connection, entry, NO_REPLICAS);
         } else if (is_write && error != 0 && !is_only_queued(connection, entry)) {
             /* The reply must wait for the WAL even if this deletion changes nothing, because an
              * earlier deletion of the same keys may not have been logged yet. */
@@ -613,7 +511,7 @@ __attribute__((noinline)) static bool refuse_for_state(struct worker *worker,
     size_t reply_at = connection->reply.buffer.length;
     reply_error_format(&connection->reply, "MISCONF Errors writing to the AOF file: %s",
                        strerror(error));
-    refused(worker, connection, entry, reply_at);
+    refusal_end(worker, connection, entry, reply_at);
     return true;
 }
 
@@ -649,8 +547,8 @@ __attribute__((noinline)) static enum admission without_lease(struct worker *wor
             : cluster_reads_without_lease(worker, entry->command)) {
         return ADMISSION_GRANTED;
     }
-    admission_reject(worker, connection, entry,
-                     cluster->state.allows_reads_when_down ? DOWN_FOR_WRITES : ADMISSION_DOWN);
+    refusal_reply(worker, connection, entry,
+                  cluster->state.allows_reads_when_down ? DOWN_FOR_WRITES : ADMISSION_DOWN);
     return ADMISSION_REFUSED;
 }
 
@@ -683,14 +581,14 @@ __attribute__((noinline)) static enum admission for_keyed_refusal(struct worker 
     const struct command_entry *entry = request->command;
     const bool is_loading = node_has_flag(node, NODE_IS_LOADING);
     if (state->busy_error != NULL) {
-        admission_reject(worker, connection, entry, state->busy_error);
+        refusal_reply(worker, connection, entry, state->busy_error);
         return ADMISSION_REFUSED;
     }
     if (is_loading && clock_monotonic_us() < state->loading_refuses_from_us) {
         return held_for(worker, HOLD_LOADING);
     }
     if (is_loading) {
-        admission_reject(worker, connection, entry, LOADING);
+        refusal_reply(worker, connection, entry, LOADING);
         return ADMISSION_REFUSED;
     }
     if (worker->lacks_lease) {
@@ -737,7 +635,7 @@ static enum admission for_slots(const struct applicant *applicant) {
     }
     size_t reply_at = connection->reply.buffer.length;
     reply_error(&connection->reply, error.bytes);
-    count_refusal(worker, connection, request->command, reply_at);
+    refusal_count(worker, connection, request->command, reply_at);
     buffer_free(&error);
     return ADMISSION_REFUSED;
 }
@@ -762,28 +660,6 @@ static enum admission for_features(const struct applicant *applicant) {
 }
 
 /* ---- pauses, and rows for the state of the node ---- */
-
-/* Causes of refusals that change only under a stop, or on the worker's own thread. */
-static bool has_steady_cause(const struct worker *worker) {
-    const struct node *node = worker->node;
-    return node_is_led(node) || node_state(node)->busy_error != NULL ||
-           node->options->min_replicas_to_write > 0 || worker->lacks_lease;
-}
-
-/* Causes that another thread may bring about at any moment. */
-static bool has_sudden_cause(const struct node *node) {
-    return node_flags_refuse(node) || node_log_is_at_max(node) ||
-           (node_state(node)->log != NULL && oplog_error(node_state(node)->log) != 0) ||
-           quorum_lacks_space(&node->quorum, QUORUM_MEMBERS_MAX) || key_holds_any(node);
-}
-
-void admission_refresh(struct worker *worker) {
-    worker->private_may_refuse = has_steady_cause(worker) || has_sudden_cause(worker->node);
-}
-
-bool admission_is_fresh(const struct worker *worker) {
-    return worker->private_may_refuse || !has_steady_cause(worker);
-}
 
 /* Whether the request is an EXEC that only reports the failure of its transaction on the entry
  * node. */
@@ -930,7 +806,7 @@ static enum admission for_cluster_users(const struct applicant *applicant) {
 
 /* Whether the node's state counts for the request. */
 static bool meets_state(const struct applicant *applicant) {
-    return admission_may_refuse(applicant->worker) &&
+    return refusal_is_possible(applicant->worker) &&
            !ignores_state(applicant->worker, applicant->connection, applicant->request);
 }
 
@@ -1109,7 +985,7 @@ __attribute__((noinline)) static enum admission at_maxmemory(struct worker *work
     if (long_restore_has_begun(connection, request)) {
         return ADMISSION_GRANTED;
     }
-    admission_reject(worker, connection, request->command, ADMISSION_OUT_OF_MEMORY);
+    refusal_reply(worker, connection, request->command, ADMISSION_OUT_OF_MEMORY);
     return ADMISSION_REFUSED;
 }
 
@@ -1137,11 +1013,11 @@ static enum admission for_stop(const struct applicant *applicant) {
 __attribute__((noinline)) static enum admission
 prepare_values(struct worker *worker, struct connection *connection, bool is_stopped) {
     bool is_cold = false;
-    const enum dispatch_outcome outcome =
+    const enum fetching_outcome outcome =
         worker->may_fetch ? fetching_prepare(worker, connection, is_stopped, &is_cold)
-                          : DISPATCH_DONE;
-    if (outcome != DISPATCH_DONE) {
-        return outcome == DISPATCH_FETCH ? ADMISSION_FETCHES : held_for(worker, HOLD_MEMORY);
+                          : FETCHING_READY;
+    if (outcome != FETCHING_READY) {
+        return outcome == FETCHING_PARKED ? ADMISSION_FETCHES : held_for(worker, HOLD_MEMORY);
     }
     const struct queued_command command = request_command(connection, next_request(connection));
     return (!worker->may_expand && !is_cold) || expansion_admit(worker, connection, &command)
@@ -1159,7 +1035,11 @@ static enum admission for_cold_values(const struct applicant *applicant) {
 
 /* KEYS waits while its worker has too many unfinished ones. */
 static enum admission for_keys_reads(const struct applicant *applicant) {
-    return hold_if(long_reads_hold(applicant->connection), applicant, HOLD_KEYS_READ);
+    const struct connection *connection = applicant->connection;
+    const bool waits = command_is_keys(applicant->request->command) &&
+                       atomic_load(&connection->home->keys_reads) >= KEYS_READS_MAX;
+    next_request(connection)->awaits_store |= waits;
+    return hold_if(waits, applicant, HOLD_KEYS_READ);
 }
 
 bool admission_takes_token(const struct worker *worker, const struct connection *connection,
@@ -1205,7 +1085,7 @@ static enum admission for_script_state(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
     struct connection *connection = applicant->connection;
     const struct command_entry *entry = applicant->command->command;
-    if (LIKELY(!admission_may_refuse(worker)) || applicant->script->has_written) {
+    if (LIKELY(!refusal_is_possible(worker)) || applicant->script->has_written) {
         return ADMISSION_GRANTED;
     }
     const bool has_permit = (connection->flags & CONNECTION_IN_EXEC) != 0 &&

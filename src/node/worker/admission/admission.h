@@ -10,6 +10,9 @@
 #ifndef TARN_WORKER_ADMISSION_H
 #define TARN_WORKER_ADMISSION_H
 
+#include "node/worker/admission/route.h"
+#include "node/worker/connection/refusal.h"
+#include "node/worker/request/script_footprint.h"
 #include "node/worker/request/session.h"
 #include "node/worker/state/cluster.h"
 
@@ -32,7 +35,7 @@ enum activity {
     ACTIVE_MULTI = 1 << 3,    /* the client is inside MULTI */
     ACTIVE_ROUTE = 1 << 4,    /* the request does not have its stores on this worker */
     ACTIVE_PAUSE = 1 << 5,    /* CLIENT PAUSE is on */
-    ACTIVE_STATE = 1 << 6,    /* admission_may_refuse() */
+    ACTIVE_STATE = 1 << 6,    /* refusal_is_possible() */
     ACTIVE_FEATURES = 1 << 7, /* the command needs a feature level that is not enabled */
     ACTIVE_SLOTS = 1 << 8,    /* in a cluster, cluster_serves() is not sure of the request */
     ACTIVE_MOVES = 1 << 9,    /* a slot migration holds some slots */
@@ -48,21 +51,6 @@ enum activity {
 #define ADMISSION_OUT_OF_MEMORY "OOM command not allowed when used memory > 'maxmemory'."
 #define ADMISSION_CUT_OFF                                                                          \
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
-
-/* Finds out whether the node's state may refuse or hold any command, and notes that for
- * admission_may_refuse(). No other function writes the note. Each tick begins with this call, and a
- * worker repeats it after a change of its own. So a change by another thread counts from the next
- * tick on. */
-void admission_refresh(struct worker *worker);
-
-/* False: the node's state refuses and holds nothing, and admission need not look at it. */
-static inline bool admission_may_refuse(const struct worker *worker) {
-    return worker->private_may_refuse;
-}
-
-/* False: the role, an option or a busy script refuses commands, and admission_refresh() was not
- * called since. For assertions. */
-bool admission_is_fresh(const struct worker *worker);
 
 /* Climbs the rows with ACTIVE_BACKLOG for the connection's next request, before it is dispatched.
  * Returns true if the request is held. */
@@ -138,7 +126,7 @@ admission_is_active(unsigned bits, const struct worker *worker, const struct con
            ((bits & ACTIVE_MULTI) != 0 && connection_in_multi(connection)) ||
            ((bits & ACTIVE_ROUTE) != 0 && route->kind != ROUTE_HERE) ||
            ((bits & ACTIVE_PAUSE) != 0 && worker->is_paused) ||
-           ((bits & ACTIVE_STATE) != 0 && admission_may_refuse(worker)) ||
+           ((bits & ACTIVE_STATE) != 0 && refusal_is_possible(worker)) ||
            ((bits & ACTIVE_FEATURES) != 0 && admission_lacks_level(node, connection, request)) ||
            (node->cluster != NULL &&
             (((bits & ACTIVE_SLOTS) != 0 && !cluster_serves(node->cluster, connection, request)) ||
@@ -155,19 +143,13 @@ admission_is_plain(const struct worker *worker, const struct connection *connect
                    const struct request *request, const struct route *route) {
     const unsigned bits = ~(ACTIVE_BACKLOG | ACTIVE_IN_SHORTCUT);
     const bool is_plain = !admission_is_active(bits, worker, connection, request, route);
-    ASSERT_IN_TESTS(admission_is_fresh(worker));
+    ASSERT_IN_TESTS(refusal_is_fresh(worker));
     return is_plain;
 }
 
 /* For EXEC on a primary of a cluster: whether its reply may leave only under the lease. */
 bool admission_queue_relies_on_lease(const struct worker *worker,
                                      const struct connection *connection);
-
-/* A replica that must not answer with data that may be old: ADMISSION_CUT_OFF. */
-static inline bool admission_is_cut_off(const struct node *node) {
-    return node_is_led(node) && !node->options->replica_serve_stale_data &&
-           node_has_flag(node, NODE_IS_CUT_OFF);
-}
 
 /* As many replicas as min-replicas-to-write asks for were heard within min-replicas-max-lag. */
 bool admission_has_replicas(const struct node *node);
@@ -209,9 +191,5 @@ bool admission_script_lacks_memory(struct worker *worker, const struct connectio
 bool admission_for_script(struct worker *worker, struct connection *connection,
                           const struct queued_command *command,
                           const struct script_admission *script);
-
-/* Refuses a command with an error. */
-void admission_reject(struct worker *worker, struct connection *connection,
-                      const struct command_entry *command, const char *error);
 
 #endif

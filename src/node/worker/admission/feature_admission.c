@@ -1,8 +1,8 @@
 #include "node/worker/admission/feature_admission.h"
 
+#include "node/worker/request/client_transaction.h"
 #include "node/worker/request/databases.h"
 #include "node/worker/request/script_needs.h"
-#include "node/worker/session/transactions.h"
 #include "node/worker/slots/long_restore.h"
 
 #define ENABLING "TRYAGAIN The cluster is enabling this command on all nodes for its first use"
@@ -26,7 +26,7 @@ bool feature_admission_refuse_databases(struct worker *worker, struct connection
         return false;
     }
     buffer_append_byte(&error, '\0');
-    admission_reject(worker, connection, command->command, error.bytes);
+    refusal_reply(worker, connection, command->command, error.bytes);
     buffer_free(&error);
     return true;
 }
@@ -82,7 +82,7 @@ enum admission feature_admission_decide(struct worker *worker, struct connection
     }
     if (answer == FEATURES_REFUSED) {
         buffer_append_byte(&error, '\0');
-        admission_reject(worker, connection, entry, error.bytes);
+        refusal_reply(worker, connection, entry, error.bytes);
     }
     buffer_free(&error);
     return answer == FEATURES_GRANTED ? ADMISSION_GRANTED
@@ -101,8 +101,8 @@ bool feature_admission_has_level(struct worker *worker, struct connection *conne
     enum features_answer answer = features_ask(features, level, &error);
     if (answer != FEATURES_GRANTED) {
         buffer_append_byte(&error, '\0');
-        admission_reject(worker, connection, command->command,
-                         answer == FEATURES_WAIT ? ENABLING : error.bytes);
+        refusal_reply(worker, connection, command->command,
+                      answer == FEATURES_WAIT ? ENABLING : error.bytes);
     }
     buffer_free(&error);
     return answer == FEATURES_GRANTED;

@@ -3,11 +3,13 @@
 #include "base/io/clock.h"
 #include "core/store/pinned_slots.h"
 #include "core/transactions/wait_mark.h"
-#include "node/worker/admission/route.h"
+#include "node/worker/admission/slot_admission.h"
 #include "node/worker/request/databases.h"
 #include "node/worker/request/script_needs.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/deadlines.h"
+
+#include <string.h>
 
 /* ---- the slots of a request ---- */
 
@@ -32,13 +34,13 @@ static void walk_command(struct walk *walk, uint32_t database,
                          const struct queued_command *command) {
     const struct cluster *cluster = walk->connection->home->node->cluster;
     const struct command *row = command->command->command;
-    if (!route_is_about_data(row)) {
+    if (!needs_data(row)) {
         return;
     }
     const bool writes = (row->flags & COMMAND_WRITE) != 0;
     const bool is_swap = writes && row->keys[0].flags == 0 && row->databases.first != 0;
     const bool needs_all =
-        is_swap || (route_is_about_database(row) && (writes || walk->pins)) ||
+        is_swap || (needs_whole_database(row) && (writes || walk->pins)) ||
         (row->reads_any_key != NULL && row->reads_any_key(command->args, command->args_count));
     walk->has_slots = false;
     if (!needs_all) {

@@ -41,27 +41,6 @@ struct request;
 struct slot_set;
 struct worker;
 
-/* Of a node. Zeroed at first. */
-struct pin_waits {
-    atomic_uint_least64_t marks[SLOTS]; /* a ticket, and when it was renewed; 0: none */
-    atomic_uint_least64_t shard_mark;   /* of the oldest request that waits for the whole shard */
-    atomic_uint_least64_t oldest_mark;  /* of the oldest request that waits for anything */
-    atomic_uint_least64_t last_holder;
-    atomic_int_least64_t late_step_ms;      /* when a step last came after the lock timeout */
-    atomic_int_least64_t withhold_until_ms; /* monotonic: participation_withhold_until() */
-    atomic_bool needs_resolver;             /* resolver.h */
-    /* As of the resolver's last round: open_transactions.h. */
-    atomic_uint prepared_count;
-    atomic_int_least64_t prepared_age_ms;
-};
-
-/* The slots that a worker's parked requests wait for, so it can renew their marks without a
- * retry. */
-struct pin_claims {
-    struct buffer claims; /* an array of struct claim */
-    int64_t due_us;       /* of the next renewal */
-};
-
 /* Calls `visit` with each slot that a transaction over shards pins for the connection's queue and
  * watched keys. A slot may come several times. */
 void pin_waits_each_slot(const struct connection *connection,

@@ -1,12 +1,15 @@
 #include "node/worker/admission/route.h"
 
 #include "core/commands/keyspace/keyspace_scan.h"
+#include "node/worker/admission/slot_admission.h"
 #include "node/worker/admission/steps.h"
 #include "node/worker/pubsub/pubsub.h"
-#include "node/worker/session/transactions.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/request/databases.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/deadlines.h"
+#include "node/worker/store/locks.h"
 #include "node/worker/tracking/tracking.h"
 
 /* ---- what a command needs ---- */
@@ -259,16 +262,4 @@ enum route_kind route_reach(struct worker *worker, const struct queued_command *
     uint64_t stores = route_key_stores(node, queued);
     return locks_try(worker, stores) && applying_is_in_view(worker, stores) ? ROUTE_HERE
                                                                             : ROUTE_WAIT;
-}
-
-bool route_is_about_data(const struct command *row) {
-    const bool has_keys = row->keys[0].flags != 0 && (row->keys[0].flags & KEY_NOT_KEY) == 0;
-    return row->session == NULL || has_keys || (row->flags & COMMAND_WRITE) != 0 ||
-           (row->flags & (COMMAND_GATHERS | COMMAND_PUBSUB)) == COMMAND_GATHERS;
-}
-
-bool route_is_about_database(const struct command *row) {
-    return row->keys[0].flags == 0 && row->databases.first == 0 &&
-           (row->categories & CATEGORY_KEYSPACE) != 0 && (row->flags & COMMAND_BY_CURSOR) == 0 &&
-           (row->flags & (COMMAND_READONLY | COMMAND_WRITE)) != 0;
 }

@@ -50,21 +50,4 @@ enum route_kind route_reach(struct worker *worker, const struct queued_command *
  * too, or if there is no memory to look at so many. */
 uint64_t route_key_stores(const struct node *node, const struct queued_command *command);
 
-/* The request's only key is the first one: first_key, first_slot. */
-static inline bool request_has_one_key(const struct request *request) {
-    return request->first_key != 0 && request->command->has_one_key;
-}
-
-/* Whether the request, whose command is known, joins the queue of MULTI instead of running. */
-static inline bool request_is_queued(const struct connection *connection,
-                                     const struct request *request) {
-    return connection_in_multi(connection) &&
-           (request->command->command->rules & RULE_NEVER_QUEUED) == 0;
-}
-
-/* Whether the command reads or changes data. */
-bool route_is_about_data(const struct command *row);
-/* Whether such a command is about all keys of the selected database, as DBSIZE is. */
-bool route_is_about_database(const struct command *row);
-
 #endif

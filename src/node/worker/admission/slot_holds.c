@@ -1,7 +1,9 @@
 #include "node/worker/admission/slot_holds.h"
 
-#include "node/worker/session/transactions.h"
-#include "node/worker/slots/key_holds.h"
+#include "node/worker/admission/slot_admission.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/request/databases.h"
+#include "node/worker/request/key_holds.h"
 #include "node/worker/state/cluster.h"
 
 static uint8_t stronger(uint8_t one, uint8_t other) {

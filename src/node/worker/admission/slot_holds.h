@@ -21,6 +21,7 @@
 #define TARN_WORKER_SLOT_HOLDS_H
 
 #include "core/store/slot_set.h"
+#include "node/worker/state/cluster_parts.h"
 
 #define SLOT_HOLD_SLOW_PERIOD_MS 4
 
@@ -29,14 +30,6 @@ struct node;
 struct queued_command;
 struct request;
 struct worker;
-
-enum slot_hold { SLOT_HOLD_NONE, SLOT_HOLD_SLOW, SLOT_HOLD_WRITES, SLOT_HOLD_ALL };
-
-struct slot_holds {
-    uint8_t strongest;       /* enum slot_hold, of all slots ... */
-    uint8_t strongest_owned; /* ... and of those that this node owned when they were held */
-    uint8_t levels[SLOTS];
-};
 
 /* Replaces the level of these slots, and wakes the workers. The node is in a cluster. */
 void slot_holds_set(struct node *node, const struct slot_set *slots, enum slot_hold level);

@@ -1,6 +1,7 @@
 #include "node/worker/admission/steps.h"
 
 #include "node/worker/cold/fetching.h"
+#include "node/worker/store/locks.h"
 
 struct steps {
     struct worker *worker;

@@ -3,9 +3,9 @@
 #include "base/io/clock.h"
 #include "base/io/disk_watch.h"
 #include "core/oplog/backlog.h"
-#include "node/worker/admission/route.h"
 #include "node/worker/connection/quorum_gate.h"
-#include "node/worker/session/transactions.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/state/cluster.h"
 #include "node/worker/state/deadlines.h"
 
 /* A connection that logs less than this does not become heavy through small writes. */
@@ -100,7 +100,7 @@ bool write_pacing_begin_tick(struct worker *worker) {
         pacing->last_held_bytes != 0 ||
         (is_pacing(worker) &&
          (writer_is_behind(worker, UINT64_MAX) || syncer_is_behind(worker, UINT64_MAX) ||
-          quorum_is_behind(node, quorum_gate_members(node), UINT64_MAX)));
+          quorum_is_behind(node, node_write_quorum(node), UINT64_MAX)));
     pacing->check_position = is_needed ? 0 : worker->appended + PACING_HEAVY_BYTES;
     return is_needed;
 }
@@ -187,7 +187,7 @@ static bool holds_for_quorum(struct worker *worker, struct connection *connectio
     struct client_pacing *client = &connection->pacing;
     const struct node *node = worker->node;
     const struct quorum_choice choice = quorum_gate_choice(connection);
-    const uint32_t members = choice.members != 0 ? choice.members : quorum_gate_members(node);
+    const uint32_t members = choice.members != 0 ? choice.members : node_write_quorum(node);
     if (members <= 1 || (pacing->ignored_members != 0 && members >= pacing->ignored_members)) {
         return false;
     }

@@ -23,37 +23,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define PACING_HEAVY_BYTES ((uint64_t)64 * 1024)
 #define PACING_OVERTAKE_BYTES ((uint64_t)64 * 1024 * 1024)
 #define PACING_QUORUM_MS 1000
 
 struct connection;
 struct request;
 struct worker;
-
-struct client_pacing {
-    uint64_t recent_bytes; /* logged since the last heavy write was admitted; decays over time */
-    int64_t decayed_ms;    /* worker.now_ms of the last decay */
-
-    /* Valid if the next request has `is_heavy`. */
-    uint64_t size_bytes;   /* the estimated size of its log records */
-    uint64_t due_position; /* the WAL offset of rule 3 */
-    int64_t quorum_due_us; /* the deadline of rule 4; 0: replicas have not delayed the request */
-};
-
-/* A round lasts until a tick starts without parked heavy writes, because all are being retried. */
-struct worker_pacing {
-    uint64_t check_position;  /* ticks check the backlog once worker.appended reaches this offset */
-    uint64_t held_bytes;      /* the size of the writes that were held in this round */
-    uint64_t last_held_bytes; /* the same for the previous round, during the first tick */
-    uint64_t log_bytes;       /* the size of the round's first write that waits for the WAL, or 0 */
-    bool awaits_sync;         /* only a sync can admit that write */
-    uint32_t lagging_members; /* the quorum for which a write was held in this round, or 0 */
-    uint64_t quorum_bytes;    /* the size of the first such write */
-    uint32_t ignored_members; /* the quorum that rule 4 ignores, or 0 */
-    uint64_t due_position;    /* the earliest of the round's writes */
-    int64_t quorum_due_us;    /* likewise */
-};
 
 /* Whether one of the parked heavy writes may be admitted now. If not, progress wakes the worker. */
 bool write_pacing_may_retry(struct worker *worker);

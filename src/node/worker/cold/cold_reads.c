@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <semaphore.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* The buffer of one read. A reader thread copies and checks larger values. */
 #define LANE_BYTES ((size_t)32 * 1024)

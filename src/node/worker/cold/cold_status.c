@@ -2,8 +2,8 @@
 
 #include "core/store/cold/cold_space.h"
 #include "core/store/cold/cold_sweep.h"
-#include "node/worker/cold/compressing.h"
-#include "node/worker/cold/spilling.h"
+#include "node/worker/state/node.h"
+#include "node/worker/state/shortage.h"
 
 /* Memory is nearly full when less than this part of maxmemory is free. */
 #define FREE_PART 10
@@ -32,7 +32,7 @@ static bool is_memory_full(const struct node *node) {
             return false;
         }
     }
-    return !node_has_flag(node, NODE_IS_LOADING) && !spilling_tolerates_excess(node) &&
+    return !node_has_flag(node, NODE_IS_LOADING) && !shortage_is_tolerated(node) &&
            node_is_over_memory_by(node, -node->store_options->maxmemory / FREE_PART);
 }
 
@@ -67,5 +67,5 @@ uint64_t cold_status_live_bytes(const struct node *node) {
 }
 
 uint64_t cold_status_data_bytes(const struct node *node) {
-    return node_heap_bytes(node) + compressing_hidden_bytes(node) + cold_status_live_bytes(node);
+    return node_heap_bytes(node) + node_hidden_bytes(node) + cold_status_live_bytes(node);
 }

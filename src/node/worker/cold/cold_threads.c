@@ -8,6 +8,7 @@
 #include "base/memory.h"
 
 #include <errno.h>
+#include <string.h>
 #include <sysexits.h>
 
 /* A failed write is tried again after this time. */

@@ -2,7 +2,8 @@
 
 #include "core/store/compression/compression.h"
 #include "node/worker/cold/spilling.h"
-#include "node/worker/session/transactions.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/state/shortage.h"
 
 #include <stdlib.h>
 
@@ -37,40 +38,16 @@ void compressing_configure(struct node *node) {
     atomic_store(&node->counters.compression_ceiling, NO_CEILING);
 }
 
-/* Whether the worker's store promises memory. Any thread. */
-static bool promises(const struct worker *owner) {
-    return compression_sweep_promises(
-        owner->node->keyspace->stores[owner->index],
-        atomic_load_explicit(&owner->heap_bytes, memory_order_relaxed));
-}
-
-bool compressing_is_possible(const struct node *node) {
-    for (uint32_t i = 0; node_compresses(node) && i < node->worker_count; i++) {
-        if (promises(node->workers[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Renews the store's part of compressing_hidden_bytes(). */
+/* Renews the store's part of node_hidden_bytes(). */
 static void publish(struct store *store) {
     const struct compressed_sums totals = compression_totals(store);
     atomic_store(&store->compression->hidden_bytes,
                  totals.original_bytes > totals.bytes ? totals.original_bytes - totals.bytes : 0);
 }
 
-uint64_t compressing_hidden_bytes(const struct node *node) {
-    uint64_t bytes = 0;
-    for (uint32_t i = 0; node_compresses(node) && i < node->worker_count; i++) {
-        bytes += atomic_load(&node->keyspace->stores[i]->compression->hidden_bytes);
-    }
-    return bytes;
-}
-
 /* Renews worker.may_expand. The first compressed values make all workers do so. */
 static void note_hidden(struct worker *worker) {
-    const bool may_expand = compressing_hidden_bytes(worker->node) > 0;
+    const bool may_expand = node_hidden_bytes(worker->node) > 0;
     for (uint32_t i = 0; may_expand && !worker->may_expand && i < worker->node->worker_count; i++) {
         worker_ask_chores(worker->node->workers[i]);
     }
@@ -117,7 +94,7 @@ bool compressing_exempts(struct worker *worker, const struct connection *connect
         ceiling == NO_CEILING ? (uint64_t)node->store_options->maxmemory : ceiling;
     const bool exempts = connection->input_length <= MODEST_INPUT_BYTES &&
                          worker->work.exempt_bytes + bytes <= TICK_EXEMPT_BYTES_MAX &&
-                         compressing_is_possible(node) &&
+                         shortage_can_compress(node) &&
                          node_counted_memory(node) <= limit + (uint64_t)spilling_margin(node) / 2;
     worker->work.exempt_bytes += exempts ? bytes : 0;
     return exempts;
@@ -252,17 +229,16 @@ void compressing_step(struct worker *worker) {
     struct node *node = worker->node;
     struct store *store = worker_store(worker);
     const int64_t margin = margin_of(node);
-    const bool is_free =
-        !has_demand(store) &&
-        !removal_is_short_by(worker, -margin - 2 * spilling_margin(node) -
-                                         FREE_BYTES_PER_STORE * node->worker_count);
+    const bool is_free = !has_demand(store) &&
+                         !shortage_exceeds(worker, -margin - 2 * spilling_margin(node) -
+                                                       FREE_BYTES_PER_STORE * node->worker_count);
     review(node, store);
     end_visits(store, compression_visit_is_due, !is_free);
     bool goes_on = compression_visit_is_due(store);
     store->compression->visits.added_bytes = 0;
     if (is_free) {
         goes_on |= (worker->cron_is_due || !store->options->value_compression) && relax(store);
-    } else if (removal_is_short_by(worker, -margin)) {
+    } else if (shortage_exceeds(worker, -margin)) {
         goes_on |= shrink(worker, store);
     }
     if (worker->cron_is_due) {
@@ -272,7 +248,7 @@ void compressing_step(struct worker *worker) {
         }
     }
     note_hidden(worker);
-    if (!removal_is_short_by(worker, 0)) {
+    if (!shortage_exceeds(worker, 0)) {
         lift_ceiling(node);
     }
     compression_sweep_review(store);
@@ -286,7 +262,7 @@ bool compressing_exempts_records(struct worker *worker) {
         lift_ceiling(worker->node); /* No store may hold records for this excess. */
         return true;
     }
-    return !promises(worker);
+    return !shortage_store_can_compress(worker);
 }
 
 void compressing_repay(struct worker *worker) {
@@ -297,16 +273,16 @@ void compressing_repay(struct worker *worker) {
 
 enum removal_room compressing_make_room(struct worker *worker) {
     const struct node *node = worker->node;
-    for (uint64_t left = worker->locks.usable; left != 0 && removal_is_short_by(worker, 0);
+    for (uint64_t left = worker->locks.usable; left != 0 && shortage_exceeds(worker, 0);
          left &= left - 1) {
         const struct worker *owner = node->workers[locks_first(left)];
         review(node, worker_store(owner));
-        while (removal_is_short_by(worker, 0) && promises(owner) &&
+        while (shortage_exceeds(worker, 0) && shortage_store_can_compress(owner) &&
                step_in_tick(worker, worker_store(owner))) {
         }
     }
-    const bool is_possible = compressing_is_possible(node);
-    if (!removal_is_short_by(worker, 0)) {
+    const bool is_possible = shortage_can_compress(node);
+    if (!shortage_exceeds(worker, 0)) {
         return REMOVAL_ROOM;
     }
     if (!is_possible) {
@@ -314,7 +290,7 @@ enum removal_room compressing_make_room(struct worker *worker) {
         return REMOVAL_NO_ROOM;
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        if (promises(node->workers[i])) {
+        if (shortage_store_can_compress(node->workers[i])) {
             worker_ask_chores(node->workers[i]);
         }
     }

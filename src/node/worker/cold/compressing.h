@@ -22,9 +22,6 @@ void compressing_configure(struct node *node);
 /* The housekeeping of the worker's own store. */
 void compressing_step(struct worker *worker);
 
-/* Whether compression is expected to free memory. Any node, and any worker. */
-bool compressing_is_possible(const struct node *node);
-
 /* compression_visits_repay() in all usable stores, whatever the budget of the tick. */
 void compressing_repay(struct worker *worker);
 /* Compresses a bounded amount while memory exceeds maxmemory.
@@ -45,8 +42,5 @@ size_t compressing_free_some(struct store *store);
 /* Takes such a step for restored data that waits for room. The store keeps working on its reserve
  * between frequent calls, even if the node is far below maxmemory. */
 void compressing_demand(struct store *store);
-
-/* Returns by how much the data is larger in a snapshot than in memory. Any node, and any thread. */
-uint64_t compressing_hidden_bytes(const struct node *node);
 
 #endif

@@ -3,8 +3,8 @@
 #include "base/headroom.h"
 #include "core/commands/value_needs.h"
 #include "core/store/compression/compression.h"
-#include "node/worker/admission/admission.h"
 #include "node/worker/cold/fetching.h"
+#include "node/worker/connection/refusal.h"
 #include "node/worker/connection/transit.h"
 
 /* A script or transaction is checked whenever it has added this much to the stores. */
@@ -89,7 +89,7 @@ bool expansion_admit(struct worker *worker, struct connection *connection,
     const size_t total_bytes = bytes + expansion.disk_bytes + expansion.read_bytes +
                                (margin_bytes < MARGIN_BYTES_MAX ? margin_bytes : MARGIN_BYTES_MAX);
     if (refuses_all ? total_bytes > 0 : !headroom_fits(total_bytes)) {
-        admission_reject(
+        refusal_reply(
             worker, connection, command->command,
             bytes > expansion.disk_bytes
                 ? "OOM command not allowed: not enough memory to decompress its values"

@@ -5,7 +5,7 @@
 #ifndef TARN_WORKER_EXPANSION_H
 #define TARN_WORKER_EXPANSION_H
 
-#include "node/worker/running/dispatch.h"
+#include "node/worker/state/worker.h"
 
 /* Before a command runs. Returns false, with an error reply, if the process cannot hold all the
  * values that the command would decompress or read from disk. With compression, also declares a

@@ -4,11 +4,15 @@
 #include "core/commands/value_needs.h"
 #include "core/store/cold/cold_space.h"
 #include "node/worker/cold/cold_reads.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/connection/waits.h"
 #include "node/worker/request/databases.h"
-#include "node/worker/running/mail.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/connection_state.h"
+#include "node/worker/store/locks.h"
 
 /* The cold values of one list of requests. */
 struct fetch {
@@ -223,11 +227,15 @@ static void fetch_start(struct worker *worker, struct fetch *fetch) {
 
 /* Ends the wait of the fetch's connection, or frees the fetch if the connection is gone. */
 static void fetch_resume(struct worker *worker, struct fetch *fetch) {
-    if (fetch->connection == NULL) {
+    struct connection *connection = fetch->connection;
+    if (connection == NULL) {
         fetch_free(fetch);
-    } else {
-        mail_send(worker, fetch->connection, worker->index);
+        return;
     }
+    if (connection->home == worker && connection->is_away) {
+        connection_arrived(connection);
+    }
+    connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
 }
 
 /* Starts the queued fetches in their order, as far as the worker's budget allows. A batch that no
@@ -285,13 +293,13 @@ static void park(struct worker *worker, struct fetch *fetch) {
 
 /* Fetches for the next request and those behind it. An earlier batch stays while some of its
  * requests are still to run. Out of line, so that a warm request saves few registers. */
-__attribute__((noinline)) static enum dispatch_outcome
+__attribute__((noinline)) static enum fetching_outcome
 fetch_begin(struct worker *worker, struct connection *connection, bool is_stopped) {
     struct request_list *list = connection->requests;
     const struct request *request = &list->items[list->next];
     /* Other clients wait for a stop, and for the pins of a step. */
     if (!is_stopped && !request->is_step && worker_make_room(worker) == REMOVAL_ROOM_COMES) {
-        return DISPATCH_HOLD;
+        return FETCHING_LACKS_MEMORY;
     }
     if (list->fetch != NULL && list->next >= list->fetch->end) {
         fetching_drop(list);
@@ -307,7 +315,7 @@ fetch_begin(struct worker *worker, struct connection *connection, bool is_stoppe
     /* Making room may have evicted the key. Without a batch, the worker reads value by value. */
     if (cold_batch_bytes(search.batch) == 0 || !batch_fits(worker, search.batch)) {
         cold_batch_free(search.batch);
-        return DISPATCH_DONE;
+        return FETCHING_READY;
     }
     const uint32_t end = search_ahead(&search, connection);
     if (list->fetch == NULL) {
@@ -318,21 +326,21 @@ fetch_begin(struct worker *worker, struct connection *connection, bool is_stoppe
     }
     list->fetch->held_index = list->next;
     park(worker, list->fetch);
-    return DISPATCH_FETCH;
+    return FETCHING_PARKED;
 }
 
-enum dispatch_outcome fetching_prepare(struct worker *worker, struct connection *connection,
+enum fetching_outcome fetching_prepare(struct worker *worker, struct connection *connection,
                                        bool is_stopped, bool *is_cold) {
     const struct request_list *list = connection->requests;
     if (list->fetch != NULL && list->fetch->held_index == list->next) {
         *is_cold = true;
-        return DISPATCH_DONE;
+        return FETCHING_READY;
     }
     struct search search = {
         .worker = worker, .fetch = list->fetch, .database = connection->database};
     search_request(&search, connection, &list->items[list->next]);
     *is_cold = search.is_over;
-    return search.is_over ? fetch_begin(worker, connection, is_stopped) : DISPATCH_DONE;
+    return search.is_over ? fetch_begin(worker, connection, is_stopped) : FETCHING_READY;
 }
 
 /* ---- the tick ---- */

@@ -14,7 +14,7 @@
 #ifndef TARN_WORKER_FETCHING_H
 #define TARN_WORKER_FETCHING_H
 
-#include "node/worker/running/dispatch.h"
+#include "node/worker/state/connection.h"
 
 /* A request fetches no further value once it has so many bytes. */
 #define FETCHING_REQUEST_BYTES ((size_t)64 * 1024 * 1024)
@@ -28,12 +28,15 @@
 /* Sets worker.may_fetch for the tick, and takes the reads that have ended. */
 void fetching_begin_tick(struct worker *worker);
 
-/* For the connection's next request, which is admitted and has its stores. Answers
- *   DISPATCH_DONE    the request can run now
- *   DISPATCH_HOLD    the request needs cold values, and has to wait for room in memory first
- *   DISPATCH_FETCH   the connection is parked, and becomes runnable when the values are read
- * Sets *is_cold if the request needs values that an earlier request has not fetched for it. */
-enum dispatch_outcome fetching_prepare(struct worker *worker, struct connection *connection,
+enum fetching_outcome {
+    FETCHING_READY,        /* the request can run now */
+    FETCHING_LACKS_MEMORY, /* it needs cold values, and must wait for free memory first */
+    FETCHING_PARKED,       /* the connection becomes runnable when the values have been read */
+};
+
+/* For the connection's next request, which is admitted and has its stores. Sets *is_cold if the
+ * request needs values that an earlier request has not fetched for it. */
+enum fetching_outcome fetching_prepare(struct worker *worker, struct connection *connection,
                                        bool is_stopped, bool *is_cold);
 /* Whether the running connection has fetched the value of this entry, which is on disk. */
 bool fetching_has_value(const struct worker *worker, const struct store *store,

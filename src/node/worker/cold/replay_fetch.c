@@ -1,6 +1,7 @@
 #include "node/worker/cold/replay_fetch.h"
 
 #include "core/commands/effect_codec.h"
+#include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/spilling.h"
 

@@ -17,6 +17,7 @@
 #ifndef TARN_WORKER_REPLAY_FETCH_H
 #define TARN_WORKER_REPLAY_FETCH_H
 
+#include "base/span.h"
 #include "node/worker/cold/cold_reads.h"
 
 /* Fetching for one unit ends with the value that takes the total past this size. */

@@ -4,7 +4,7 @@
 #include "core/store/cold/cold_drill.h"
 #include "core/store/cold/cold_sweep.h"
 #include "core/store/cold/cold_visits.h"
-#include "node/worker/cold/compressing.h"
+#include "node/worker/state/shortage.h"
 
 /* A worker that waits for the disk looks again after this time. The queue of buffers lasts longer,
  * so the disk never runs dry. */
@@ -22,36 +22,14 @@ void spilling_look_again_soon(struct worker *worker) {
 /* Whether memory is so near maxmemory that idle values should go to disk. Compression
  * comes first. */
 static bool is_due(struct worker *worker) {
-    return removal_is_short_by(worker, -spilling_margin(worker->node)) &&
-           !compressing_is_possible(worker->node);
-}
-
-/* Whether the worker's store may have values to spill. Any thread. */
-static bool may_have_values(const struct worker *owner) {
-    return !cold_sweep_is_exhausted_at(
-        owner->node->keyspace->stores[owner->index],
-        atomic_load_explicit(&owner->heap_bytes, memory_order_relaxed));
-}
-
-bool spilling_is_possible(const struct node *node) {
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        if (may_have_values(node->workers[i])) {
-            return cold_space_room(node_cold(node)) != COLD_NO_ROOM;
-        }
-    }
-    return false;
-}
-
-bool spilling_tolerates_excess(const struct node *node) {
-    return node->store_options->cold_size_max != 0 &&
-           (int64_t)node_heap_bytes(node) < node->store_options->maxmemory / 10 * 9 &&
-           !node_is_over_memory_by(node, SPILLING_EXCESS_BYTES_MAX);
+    return shortage_exceeds(worker, -spilling_margin(worker->node)) &&
+           !shortage_can_compress(worker->node);
 }
 
 /* Memory counts as free only well below the margin, so values do not go back and forth. */
 static enum cold_memory judge_memory(struct worker *worker) {
     const int64_t margin = spilling_margin(worker->node);
-    if (!removal_is_short_by(worker, -3 * margin)) {
+    if (!shortage_exceeds(worker, -3 * margin)) {
         return COLD_MEMORY_IS_FREE;
     }
     return node_is_over_memory_by(worker->node, margin) ? COLD_MEMORY_IS_EXCEEDED
@@ -64,7 +42,7 @@ static void review(struct worker *worker, struct store *store) {
     const int64_t part = spilling_margin(node) / 2 / node->worker_count;
     cold_visits_end(store, judge_memory(worker),
                     (size_t)(part < SPILLING_VISITS_BYTES_MAX ? part : SPILLING_VISITS_BYTES_MAX));
-    cold_sweep_review(store, removal_is_short_by(worker, 0));
+    cold_sweep_review(store, shortage_exceeds(worker, 0));
 }
 
 /* One step of the sweep in a usable store. Deleted data is freed before any value is spilled.
@@ -97,7 +75,8 @@ static bool ask_idler_worker(const struct worker *worker) {
     const struct node *node = worker->node;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         if (cold_sweep_is_idler(node->keyspace->stores[i], worker_store(worker)) &&
-            may_have_values(node->workers[i]) && cold_space_room(node_cold(node)) == COLD_ROOM) {
+            shortage_store_can_spill(node->workers[i]) &&
+            cold_space_room(node_cold(node)) == COLD_ROOM) {
             worker_ask_chores(node->workers[i]);
             return true;
         }
@@ -132,32 +111,32 @@ void spilling_step(struct worker *worker) {
 
 enum removal_room spilling_make_room(struct worker *worker) {
     const struct node *node = worker->node;
-    if (!removal_is_short_by(worker, 0)) {
+    if (!shortage_exceeds(worker, 0)) {
         return REMOVAL_ROOM;
     }
     for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
         struct store *store = worker_store(node->workers[locks_first(left)]);
         review(worker, store);
-        while (removal_is_short_by(worker, 0) && sweep(worker, store)) {
+        while (shortage_exceeds(worker, 0) && sweep(worker, store)) {
         }
     }
-    if (!spilling_is_possible(node)) {
+    if (!shortage_can_spill(node)) {
         /* Another store may have got values to spill meanwhile, so that test is repeated. */
-        const bool is_full = removal_is_short_by(worker, 0) && !spilling_tolerates_excess(node) &&
-                             !spilling_is_possible(node);
+        const bool is_full = shortage_exceeds(worker, 0) && !shortage_is_tolerated(node) &&
+                             !shortage_can_spill(node);
         return is_full ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
     }
     /* Idle workers have to spill their part, too. */
     for (uint32_t i = 0; i < node->worker_count; i++) {
         if (i != worker->index && cold_space_room(node_cold(node)) == COLD_ROOM &&
-            may_have_values(node->workers[i])) {
+            shortage_store_can_spill(node->workers[i])) {
             worker_ask_chores(node->workers[i]);
         }
     }
     /* A cache does not wait for a round of the sweep that may find nothing. */
     const bool may_exceed = node->store_options->maxmemory_policy != MAXMEMORY_NO_EVICTION &&
                             cold_space_room(node_cold(node)) == COLD_ROOM;
-    if (!removal_is_short_by(worker, may_exceed ? spilling_margin(node) : 0)) {
+    if (!shortage_exceeds(worker, may_exceed ? spilling_margin(node) : 0)) {
         return REMOVAL_ROOM;
     }
     spilling_look_again_soon(worker);

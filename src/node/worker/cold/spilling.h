@@ -18,8 +18,6 @@
 #define SPILLING_MARGIN_BYTES_MAX ((int64_t)64 * 1024 * 1024)
 /* The visiting values of one store take at most so many bytes between two commands. */
 #define SPILLING_VISITS_BYTES_MAX ((int64_t)256 * 1024)
-/* The most excess that is tolerated: the largest string that a client may send by default. */
-#define SPILLING_EXCESS_BYTES_MAX ((int64_t)512 * 1024 * 1024)
 /* Steps of the sweep in one tick. */
 #define TICK_SWEEPS_MAX 8
 
@@ -32,13 +30,6 @@ void spilling_look_again_soon(struct worker *worker);
 void spilling_step(struct worker *worker);
 /* After each command of a test build: a step of the drill in all usable stores (cold_drill.h). */
 void spilling_drill(struct worker *worker);
-
-/* Whether spilling can free memory, now or after a wait. */
-bool spilling_is_possible(const struct node *node);
-/* Whether maxmemory-policy has to leave an excess alone, because the excess is not data: the stores
- * take less than nine tenths of maxmemory. Evicting a cold key frees few bytes, so the buffer
- * of one large request or reply would otherwise cost all keys. */
-bool spilling_tolerates_excess(const struct node *node);
 
 /* Spills a bounded amount while memory is above maxmemory. Evicts nothing. With REMOVAL_ROOM_COMES
  * the worker has another tick within a millisecond. */

@@ -1,6 +1,6 @@
 #include "node/worker/connection/batch_memory.h"
 
-#include "node/worker/session/transactions.h"
+#include "node/worker/request/client_transaction.h"
 
 /* Address space is left for this many readers of the WAL, each with a copy of the batch. */
 #define READERS 2

@@ -1,8 +1,9 @@
 #include "node/worker/connection/client_eviction.h"
 
 #include "base/headroom.h"
-#include "core/store/store_options.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/state/trackers.h"

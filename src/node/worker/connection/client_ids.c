@@ -1,6 +1,7 @@
 #include "node/worker/connection/client_ids.h"
 
 #include "base/random.h"
+#include "node/worker/request/session.h"
 
 #define BASE_MIN (UINT64_C(1) << 40)
 #define BASES_COUNT (UINT64_C(1) << 52)

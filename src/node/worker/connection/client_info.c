@@ -2,12 +2,13 @@
 
 #include "base/io/clock.h"
 #include "base/logger_style.h"
-#include "base/memory.h"
 #include "core/cluster/map/map_sites.h"
+#include "node/worker/connection/connection_control.h"
 #include "node/worker/connection/quorum_gate.h"
-#include "node/worker/pubsub/pubsub.h"
-#include "node/worker/running/blocking.h"
+#include "node/worker/connection/waits.h"
+#include "node/worker/request/blocked.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/subscriptions.h"
 #include "node/worker/state/trackers.h"
 
 void client_info_flags(const struct connection *connection, bool has_lost,

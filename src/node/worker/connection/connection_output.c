@@ -1,17 +1,18 @@
-/* Output of connections: writing, pushes, and its limits. */
+#include "node/worker/connection/connection_output.h"
+
 #include "base/logger.h"
 #include "base/memory.h"
-#include "node/worker/access/login.h"
-#include "node/worker/access/sentinel_face.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/connection_control.h"
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
-#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/overload.h"
+#include "node/worker/state/subscriptions.h"
 #include "node/worker/state/worker.h"
 
 #include <sys/uio.h>

@@ -7,6 +7,8 @@
 #include "node/worker/connection/client_info.h"
 #include "node/worker/request/session.h"
 
+#include <string.h>
+
 struct denial_entry {
     struct list link;
     enum denial_reason reason;

@@ -9,6 +9,7 @@
 #include "base/io/mutex.h"
 #include "base/list.h"
 #include "core/access/permit.h"
+#include "node/worker/state/node.h"
 
 #include <stdatomic.h>
 
@@ -20,14 +21,6 @@
 
 struct connection;
 struct worker;
-
-struct denial_log {
-    struct mutex mutex;
-    struct list entries; /* newest first */
-    int64_t count;
-    int64_t next_id;
-    atomic_uint_least64_t totals[DENIAL_REASONS];
-};
 
 struct denial_note {
     enum denial_reason reason;

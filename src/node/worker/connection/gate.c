@@ -2,123 +2,24 @@
 
 #include "base/io/clock.h"
 #include "base/io/disk_watch.h"
-#include "base/paging.h"
-#include "core/commands/effect_codec.h"
 #include "core/forwarding/flight.h"
-#include "node/worker/connection/batch_memory.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/shared_pushes.h"
-#include "node/worker/pubsub/pubsub.h"
-#include "node/worker/running/blocking.h"
-#include "node/worker/slots/replica_expiry.h"
+#include "node/worker/connection/waits.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/deadlines.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/read_leases.h"
-#include "node/worker/store/notes.h"
+#include "node/worker/state/subscriptions.h"
 
 #include <errno.h>
+#include <string.h>
 
 /* A read may change something too: it lets go of what has expired. */
 bool gate_is_write(const struct call *call) {
     return call->command != NULL &&
            (call->command->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
-}
-
-static void note_slot(struct worker *worker, uint16_t slot) {
-    uint64_t *changed = &node_slot_writable(worker->node, slot)->changed;
-    if (*changed != GATE_SLOT_OPEN) {
-        *changed = GATE_SLOT_OPEN;
-        worker->changed_slots[worker->changed_count++] = slot;
-    }
-}
-
-/* Adds a log record with a very large value to the batch. The value's copy is a paged block. */
-static void write_paged(struct worker *worker, struct effect_record entry) {
-    struct block *block = NULL;
-    if (paging_try_reserve_block(&block, entry.effect.value.length)) {
-        block->length = entry.effect.value.length;
-        memcpy(block->bytes, entry.effect.value.bytes, block->length);
-        entry.effect.block = block;
-        entry.effect.value = block_span(block);
-    }
-    batch_memory_write(worker, &entry);
-    block_release(block);
-}
-
-/* Observes an effect on a primary: adds its log record to the worker's batch. */
-static void record(void *context, const struct call *call, const struct place *place,
-                   const struct effect *effect) {
-    struct worker *worker = context;
-    if (worker->running != NULL && gate_is_write(call)) {
-        worker->running->flags |= CONNECTION_HAS_WRITTEN | CONNECTION_WROTE;
-        worker->running->pacing.recent_bytes += effect->field.length + effect->value.length;
-    }
-    struct effect_record entry = {
-        .effect = *effect, .slot = EFFECT_NODE_SLOT, .is_joined = worker->group_is_open};
-    worker->group_is_open = true;
-    if (LIKELY(place != NULL)) {
-        entry.key = place->key;
-        entry.database = place->database;
-        entry.slot = place->slot;
-        note_slot(worker, place->slot);
-        if (LIKELY(!effect_is_of_record(effect->kind))) {
-            notes_count_key(worker, call, place, effect);
-        }
-    } else {
-        worker->has_changed_all = true;
-    }
-    if (UNLIKELY(effect->value.length >= PACING_HEAVY_BYTES)) {
-        worker->may_hold = true; /* The rest of this tick could fill the WAL. */
-        if (effect->value.length >= PAGING_BUFFER_BYTES_MIN && effect->block == NULL) {
-            write_paged(worker, entry);
-            return;
-        }
-    }
-    batch_memory_write(worker, &entry);
-}
-
-/* Observes an effect on a replica: logs it unless the log is a copy of the primary's, and remembers
- * the expiries that the replica's own clients set. */
-static void record_of_replica(void *context, const struct call *call, const struct place *place,
-                              const struct effect *effect) {
-    const struct worker *worker = context;
-    if (node_state(worker->node)->log != NULL && !node_state(worker->node)->is_replica) {
-        record(context, call, place, effect);
-    }
-    if (place != NULL && !call->is_of_primary && !effect_is_of_record(effect->kind)) {
-        replica_expiry_note(worker->node, place, effect);
-    }
-}
-
-/* Observes an effect on a primary that has a watch. */
-static void record_watched(void *context, const struct call *call, const struct place *place,
-                           const struct effect *effect) {
-    const struct worker *worker = context;
-    const struct node_state *state = node_state(worker->node);
-    if (state->log != NULL) {
-        record(context, call, place, effect);
-    }
-    state->watch->written(state->watch->context, worker, place, effect);
-}
-
-/* Each case has its own observer of effects, so that a usual write checks for none of the
- * others. */
-static void choose_recorder(struct worker *worker) {
-    const struct node_state *state = node_state(worker->node);
-    struct call_observer *observer = &worker->executor.environment.observer;
-    if (node_is_led(worker->node)) {
-        observer->effect = record_of_replica;
-    } else if (state->watch != NULL) {
-        observer->effect = record_watched;
-    } else {
-        observer->effect = state->log == NULL ? NULL : record;
-    }
-}
-
-void gate_set_watch(struct node *node, const struct write_watch *watch) {
-    ASSERT(node_is_stopped(node));
-    node_state_writable(node)->watch = watch;
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        choose_recorder(node->workers[i]);
-    }
 }
 
 /* Moves a connection's last write to the end of a WAL whose offsets may have changed. */
@@ -131,17 +32,7 @@ static void rebase_last_change(const struct node *node, struct connection *conne
     connection->standby_change = is_reported ? connection->last_change : 0;
 }
 
-void gate_configure(struct worker *worker) {
-    ASSERT(node_is_stopped(worker->node));
-    struct call_observer *observer = &worker->executor.environment.observer;
-    observer->context = worker;
-    choose_recorder(worker);
-    observer->databases =
-        node_state(worker->node)->log == NULL ? notes_report_flush : notes_count_databases;
-    observer->large_deletion = node_state(worker->node)->log == NULL ? NULL : notes_mark_command;
-    if (!node_is_led(worker->node)) {
-        replica_expiry_forget(worker);
-    }
+void gate_follow_log(struct worker *worker) {
     ASSERT(worker->changed_count == 0 && !worker->has_changed_all);
     struct node *node = worker->node;
     const struct node_state *state = node_state(node);
@@ -162,18 +53,6 @@ void gate_configure(struct worker *worker) {
     }
     quorum_gate_void(worker);
     read_leases_follow_log(node);
-}
-
-/* What was appended must be seen by a reader whose wish to be told is not seen here. */
-void gate_tell_reader(struct node *node) {
-    if (node->log_grew == NULL) {
-        return;
-    }
-    atomic_thread_fence(memory_order_seq_cst);
-    if (atomic_load_explicit(&node->log_is_awaited, memory_order_relaxed) &&
-        atomic_exchange(&node->log_is_awaited, false)) {
-        node->log_grew(node);
-    }
 }
 
 /* The recorded effects stand before this position of the log: notes that for what they changed. */
@@ -217,9 +96,10 @@ void gate_append(struct worker *worker) {
         waits_count_stall(worker, took_us);
     }
     if (node->worker_count == 1) {
-        gate_tell_reader(node);
+        progress_tell_reader(node);
     } else {
-        gate_progress(node); /* Replies of other workers may wait for what this one has written. */
+        progress_of_log(
+            node); /* Replies of other workers may wait for what this one has written. */
     }
 }
 
@@ -237,17 +117,6 @@ void gate_note_data(struct connection *connection) {
 void gate_note_slot(const struct worker *worker, struct connection *connection, uint16_t slot) {
     gate_look(worker, connection, slot);
     note_for_quorum(connection);
-}
-
-void gate_await_begin(struct node *node) {
-    quorum_await_begin(&node->quorum);
-    if (node->log_grew != NULL) {
-        node->log_grew(node);
-    }
-}
-
-void gate_await_end(struct node *node) {
-    quorum_await_end(&node->quorum);
 }
 
 static bool log_gates(const struct node *node) {
@@ -419,8 +288,9 @@ static void let_go(struct connection *connection) {
     if (!connection->closes && (connection->flags & CONNECTION_PUSHED) != 0) {
         connection_take_deferred(connection);
     }
-    if (connection->blocked != NULL && connection->blocked->is_over) {
-        blocking_finish(connection);
+    if (!connection->is_away && connection->blocked != NULL && connection->blocked->is_over) {
+        /* blocking_step() follows, and writes the reply that had to wait. */
+        connection_move(connection, CONNECTION_OVERDUE, &connection->home->overdue);
     }
 }
 
@@ -453,20 +323,5 @@ void gate_open_step(struct worker *worker) {
             atomic_store(&worker->awaits_log, false);
         }
         worker->gated_due_us = DEADLINE_NEVER;
-    }
-}
-
-void gate_progress(void *context) {
-    struct node *node = context;
-    gate_tell_reader(node);
-    /* The progress must be seen by a worker whose wish to be woken is not seen here. */
-    atomic_thread_fence(memory_order_seq_cst);
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        struct worker *worker = node->workers[i];
-        if (worker != NULL && atomic_load_explicit(&worker->awaits_log, memory_order_relaxed) &&
-            atomic_exchange(&worker->awaits_log, false)) {
-            parking_wake_worker(worker, HOLD_KEEP);
-            loop_wake(worker->loop);
-        }
     }
 }

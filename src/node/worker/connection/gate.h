@@ -30,24 +30,13 @@
 #define TARN_WORKER_GATE_H
 
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/state/worker.h"
 
 /* Shorter troubles of the disk are not told to those whose changes are under way. */
 #define GATE_FAILURE_MS 1000
 
-/* Has this worker's effects recorded, or not, as node_state.log says, whose positions may be of
- * another log than before. Under a stop, for each worker. */
-void gate_configure(struct worker *worker);
-
-/* Is told of each effect, by the worker that has the effect's store. `place` is NULL for an effect
- * of node scope. */
-struct write_watch {
-    void (*written)(void *context, const struct worker *worker, const struct place *place,
-                    const struct effect *effect);
-    void *context;
-};
-
-/* Sets the node's one watch, or ends it with NULL. Under a stop. */
-void gate_set_watch(struct node *node, const struct write_watch *watch);
+/* Forgets the positions of the former log, and ends the waits for them. Under a stop. */
+void gate_follow_log(struct worker *worker);
 
 /* The effects to come are not of the group of those before: another request, another key that
  * goes. */
@@ -64,10 +53,6 @@ bool gate_is_write(const struct call *call);
 void gate_add(struct worker *worker);
 /* Appends what was recorded, and the open frame if this worker's replies wait for it. */
 void gate_append(struct worker *worker);
-/* Somebody may wait for what replicas report, until gate_await_end(). Their links listen at once
- * from now on. */
-void gate_await_begin(struct node *node);
-void gate_await_end(struct node *node);
 
 /* Others may have appended what this worker's replies show from here on. */
 static inline void gate_follow(struct worker *worker) {
@@ -78,6 +63,15 @@ static inline void gate_follow(struct worker *worker) {
 
 /* In node_slot(), changed: by the worker that has the store, and not in the log yet. */
 #define GATE_SLOT_OPEN UINT64_MAX
+
+/* Notes that the slot has a change which is not in the log yet. The worker has its store. */
+static inline void gate_open_slot(struct worker *worker, uint16_t slot) {
+    uint64_t *changed = &node_slot_writable(worker->node, slot)->changed;
+    if (*changed != GATE_SLOT_OPEN) {
+        *changed = GATE_SLOT_OPEN;
+        worker->changed_slots[worker->changed_count++] = slot;
+    }
+}
 
 static inline void gate_raise(struct connection *connection, uint64_t position) {
     if (connection->gate < position) {
@@ -134,9 +128,6 @@ void gate_note_slot(const struct worker *worker, struct connection *connection, 
  * a barrier for its own writes, for invalidations or for messages. */
 bool gate_may_skip(const struct node *node, const struct connection *connection);
 
-/* Something is there for whoever reads the log, or asks replicas. */
-void gate_tell_reader(struct node *node);
-
 /* True: the connection's output must wait; it has been put among those that do. */
 bool gate_holds(struct worker *worker, struct connection *connection);
 /* Writes the replies that have become safe, and decides whether this tick paces its writes. */
@@ -149,8 +140,6 @@ struct reply_mark gate_first_held(const struct connection *connection);
  * are appended unchanged. At home. */
 void gate_deny_each(struct connection *connection, const struct reply *held, int error);
 
-/* The log made progress: wakes the workers that wait for it. Any thread. */
-void gate_progress(void *node);
 /* Whether writes must wait for space in the WAL buffer. If so, its progress wakes the worker. */
 bool gate_awaits_space(struct worker *worker);
 

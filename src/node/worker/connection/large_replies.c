@@ -4,8 +4,9 @@
 #include "base/io/clock.h"
 #include "base/units.h"
 #include "node/worker/connection/overflow.h"
-#include "node/worker/session/transactions.h"
+#include "node/worker/request/client_transaction.h"
 #include "node/worker/state/deadlines.h"
+#include "node/worker/state/worker.h"
 
 /* A fast command with at most this many arguments has a small reply. So has a transaction of at
  * most this many commands, unless it reads a whole collection or runs a script. */

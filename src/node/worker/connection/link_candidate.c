@@ -4,8 +4,11 @@
 #include "base/io/network.h"
 #include "base/memory.h"
 #include "node/dial/node_greeting.h"
-#include "node/worker/access/login.h"
+#include "node/worker/connection/connection_control.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/connection_state.h"
+
+#include <string.h>
 
 #define CHECK_MS 20
 /* Deadlines for the first request, and for the whole greeting. */

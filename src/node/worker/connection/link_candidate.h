@@ -23,6 +23,7 @@
 #ifndef TARN_WORKER_LINK_CANDIDATE_H
 #define TARN_WORKER_LINK_CANDIDATE_H
 
+#include "node/worker/state/node.h"
 #include "node/worker/state/worker.h"
 
 #define MAXCLIENTS_ERROR "-ERR max number of clients reached\r\n"

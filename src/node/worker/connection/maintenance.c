@@ -1,6 +1,10 @@
 #include "node/worker/connection/maintenance.h"
 
-#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/state/node.h"
+#include "node/worker/state/subscriptions.h"
+
+#include <string.h>
 
 /* The protocol of `deferred` is always the client's: connection_set_protocol(). */
 bool maintenance_is_wanted(const struct connection *connection) {

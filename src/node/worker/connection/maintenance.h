@@ -19,6 +19,7 @@
 #ifndef TARN_WORKER_MAINTENANCE_H
 #define TARN_WORKER_MAINTENANCE_H
 
+#include "base/span.h"
 #include "node/worker/state/worker.h"
 
 /* A client that has not read so much output gets no more pushes but the end of what has begun. */

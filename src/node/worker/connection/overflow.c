@@ -1,10 +1,14 @@
 #include "node/worker/connection/overflow.h"
 
 #include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_input.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
-#include "node/worker/slots/removal.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/deadlines.h"
+#include "node/worker/state/shortage.h"
 
 /* Replaces OVERFLOW_STALL_MS while clients stall one after another. Each of them would otherwise
  * delay the next large reply that long (large_replies.h). */
@@ -313,7 +317,7 @@ static bool has_large_buffers(const struct node *node) {
 /* Returns what can end an excess. No key is evicted or refused for replies that are not counted. */
 static enum removal_means means_against_excess(const struct worker *worker) {
     const struct node *node = worker->node;
-    return excess_over(node, node_counted_memory(node), 1) > 0 ? removal_means_of(worker)
+    return excess_over(node, node_counted_memory(node), 1) > 0 ? shortage_means_of(worker)
                                                                : REMOVAL_BY_SHRINKING;
 }
 
@@ -361,7 +365,7 @@ static void disconnect_slow(struct worker *worker) {
     if (growth <= worker->clients_step_bytes) {
         return;
     }
-    const enum removal_means means = removal_means_of(worker);
+    const enum removal_means means = shortage_means_of(worker);
     const uint64_t bytes = node_counted_memory(node) + (uint64_t)growth;
     const uint64_t bytes_max =
         limit_of(node) + overflow_allowance(node) * (means == REMOVAL_BY_EVICTING ? 2 : 1);

@@ -3,15 +3,18 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/connection/shared_pushes.h"
-#include "node/worker/pubsub/monitor.h"
+#include "node/worker/connection/waits.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/deadlines.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/read_leases.h"
-#include "node/worker/tracking/freshness.h"
+#include "node/worker/state/trackers.h"
 
 #include <errno.h>
+#include <string.h>
 
 /* The watermark of read leases that a reply waits for. */
 enum watermark {
@@ -97,18 +100,9 @@ static struct quorum_gate *gate_of(struct connection *connection) {
         list_init(&gate->link);
         list_init(&gate->outputs);
         connection->quorum = gate;
-        gate_await_begin(connection->home->node);
+        progress_await_begin(connection->home->node);
     }
     return gate;
-}
-
-uint32_t quorum_gate_members(const struct node *node) {
-    if (node->cluster != NULL && node->cluster->is_released) {
-        return 1;
-    }
-    uint32_t members = (uint32_t)node->options->write_quorum;
-    return node->cluster != NULL && node->cluster->quorum > members ? node->cluster->quorum
-                                                                    : members;
 }
 
 uint32_t quorum_gate_members_of(const struct connection *connection) {
@@ -118,7 +112,7 @@ uint32_t quorum_gate_members_of(const struct connection *connection) {
         return 1;
     }
     return gate != NULL && gate->choice.members != 0 ? gate->choice.members
-                                                     : quorum_gate_members(node);
+                                                     : node_write_quorum(node);
 }
 
 /* Whether the connection's replies may have to wait for other nodes. */
@@ -133,7 +127,7 @@ static bool is_wanted(const struct connection *connection) {
     }
     return gate != NULL && gate->choice.members != 0
                ? gate->choice.members > 1
-               : quorum_gate_members(connection->home->node) > 1;
+               : node_write_quorum(connection->home->node) > 1;
 }
 
 static void marks_add(struct quorum_gate *gate, const struct held_reply *mark) {
@@ -229,7 +223,7 @@ void quorum_gate_free(struct connection *connection) {
     memory_free(gate->marks);
     memory_free(gate);
     connection->quorum = NULL;
-    gate_await_end(connection->home->node);
+    progress_await_end(connection->home->node);
 }
 
 /* ---- marks ---- */
@@ -527,7 +521,7 @@ static void ask(struct node *node, struct quorum_gate *gate) {
         }
     }
     if (question != 0) {
-        gate_tell_reader(node);
+        progress_tell_reader(node);
     }
 }
 
@@ -875,19 +869,4 @@ void quorum_gate_void(struct worker *worker) {
         }
     }
     deadlines_add(worker, 0);
-}
-
-void quorum_gate_progress(void *context) {
-    struct node *node = context;
-    quorum_look(&node->quorum, clock_monotonic_us() / US_PER_MS);
-    /* The progress must be seen by a worker whose wish to be woken is not seen here. */
-    atomic_thread_fence(memory_order_seq_cst);
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        struct worker *worker = node->workers[i];
-        if (worker != NULL && atomic_load_explicit(&worker->awaits_quorum, memory_order_relaxed) &&
-            atomic_exchange(&worker->awaits_quorum, false)) {
-            parking_wake_worker(worker, HOLD_KEEP);
-            loop_wake(worker->loop);
-        }
-    }
 }

@@ -38,6 +38,8 @@
 #ifndef TARN_WORKER_QUORUM_GATE_H
 #define TARN_WORKER_QUORUM_GATE_H
 
+#include "core/replication/quorum.h"
+#include "node/worker/state/connection_parts.h"
 #include "node/worker/state/worker.h"
 
 #define QUORUM_GATE_REPLIES_MAX 65536
@@ -54,9 +56,6 @@ struct quorum_choice {
     int64_t timeout_ms; /* negative: what the node's options say */
 };
 
-/* Returns W, as the options say or the cluster has promised. A released stand-in has no data, so
- * its W is 1. */
-uint32_t quorum_gate_members(const struct node *node);
 /* Returns the connection's current W. The replies of a replica, and those of a Sentinel port, wait
  * for no other node. */
 uint32_t quorum_gate_members_of(const struct connection *connection);
@@ -115,8 +114,5 @@ int64_t quorum_gate_next_due_us(const struct worker *worker);
 /* The log is another one: positions of the old one mean nothing, and what is held has an unknown
  * outcome. Under a stop. */
 void quorum_gate_void(struct worker *worker);
-
-/* Quorum or log advanced: wakes the workers that wait for it. Any thread. */
-void quorum_gate_progress(void *node);
 
 #endif

@@ -3,8 +3,10 @@
 #include "base/hash/hash.h"
 #include "base/io/mutex_ranks.h"
 #include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/quorum_gate.h"
-#include "node/worker/pubsub/notices.h"
+
+#include <string.h>
 
 /* The end of a run's last push stays in the reply's buffer, as it does after any block. */
 #define LINE_END "\r\n"
@@ -131,7 +133,7 @@ void shared_pushes_settle(struct worker *worker) {
     }
     bool is_delivered = true;
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
-        is_delivered &= notices_pending_bytes(worker->node->workers[i]) < SHARED_PUSHES_RUN_BYTES;
+        is_delivered &= worker_notice_bytes(worker->node->workers[i]) < SHARED_PUSHES_RUN_BYTES;
     }
     remove_blocks(worker->shared_blocks, is_delivered ? worker : NULL);
 }

@@ -15,6 +15,7 @@
 #ifndef TARN_WORKER_SHARED_PUSHES_H
 #define TARN_WORKER_SHARED_PUSHES_H
 
+#include "node/worker/state/connection.h"
 #include "node/worker/state/worker.h"
 
 #define SHARED_PUSHES_RUN_BYTES ((size_t)8 * 1024)

@@ -6,9 +6,11 @@
 #include "base/numbers.h"
 #include "base/units.h"
 #include "core/execute/secrets.h"
-#include "node/worker/pubsub/monitor.h"
+#include "node/worker/connection/slow_commands.h"
 #include "node/worker/request/client_counts.h"
-#include "node/worker/session/slow_commands.h"
+#include "node/worker/request/session.h"
+
+#include <string.h>
 
 /* The node's own log has what the node has executed. The cluster-wide log has whole requests in
  * place of their parts. Both share one list. */

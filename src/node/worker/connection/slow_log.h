@@ -12,6 +12,7 @@
 #include "base/io/mutex.h"
 #include "base/list.h"
 #include "core/commands/command.h"
+#include "node/worker/state/node.h"
 
 #include <stdint.h>
 
@@ -22,17 +23,6 @@
 struct connection;
 struct node;
 struct queued_command;
-
-enum slow_kind { SLOW_DURATION, SLOW_LARGE_REQUEST, SLOW_LARGE_REPLY, SLOW_KINDS };
-
-struct slow_log {
-    struct mutex mutex;
-    struct slow_list {
-        struct list entries; /* newest first */
-        int64_t count;
-        int64_t next_id;
-    } lists[SLOW_KINDS];
-};
 
 /* The cost of one command, in microseconds or bytes. */
 struct slow_cost {

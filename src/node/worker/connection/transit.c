@@ -1,9 +1,6 @@
 #include "node/worker/connection/transit.h"
 
-#include "node/worker/cold/compressing.h"
 #include "node/worker/connection/quorum_gate.h"
-#include "node/worker/pubsub/notices.h"
-#include "node/worker/running/long_reads.h"
 
 /* A reply is collected, kept for merging and copied to the output, in buffers with spare room. */
 #define COPIES_MAX 4
@@ -63,7 +60,7 @@ void transit_declare(struct connection *connection, size_t more_bytes) {
 
 bool transit_covers_clients(const struct node *node) {
     return node->store_options->maxmemory != 0 &&
-           (node->store_options->value_compression || compressing_hidden_bytes(node) > 0);
+           (node->store_options->value_compression || node_hidden_bytes(node) > 0);
 }
 
 bool transit_covers_replies(const struct connection *connection) {
@@ -94,7 +91,7 @@ uint64_t transit_bound(const struct node *node) {
         if (atomic_load(&node->workers[i]->has_undeclared_transit)) {
             return UINT64_MAX;
         }
-        bound += (uint64_t)notices_pending_bytes(node->workers[i]) * COPIES_MAX;
+        bound += (uint64_t)worker_notice_bytes(node->workers[i]) * COPIES_MAX;
     }
     return bound;
 }

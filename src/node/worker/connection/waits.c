@@ -2,10 +2,13 @@
 
 #include "base/units.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/slow_log.h"
 #include "node/worker/request/session.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/worker.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #define EVENT_NAME_BYTES 32
 

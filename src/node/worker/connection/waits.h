@@ -17,50 +17,22 @@
 
 #include "base/buffer.h"
 #include "core/execute/wait_causes.h"
+#include "node/worker/state/connection_parts.h"
 #include "node/worker/state/parking.h"
 
 #include <stdint.h>
 
-#define WAITS_TRAIL_COMMANDS 32
-#define WAITS_KEY_BYTES_MAX 64
 /* A worker's own write to the log counts as a wait from this length on. */
 #define WAITS_STALL_US 10000
 
 struct connection;
 struct worker;
 
-/* Remembers a connection's latest commands, so that a later wait can be counted for them. The
- * ring's index is connection.commands, the number of commands that have run. */
-struct wait_trail {
-    uint16_t rows[WAITS_TRAIL_COMMANDS]; /* command_entry.number; a ring */
-    uint64_t key_commands;               /* connection.commands when the key was kept */
-    uint32_t key_length;                 /* of the whole key */
-    char key[WAITS_KEY_BYTES_MAX];       /* the first key of the command that ran last by then */
-};
-
 /* The commands whose replies wait together: from `first` to before `end`. */
 struct wait_batch {
     struct wait_trail trail;
     uint64_t first;
     uint64_t end;
-};
-
-/* Times are those of executor.clock_us(). */
-struct wait_span {
-    enum wait_cause cause;
-    int64_t since_us;
-    int64_t until_us;
-};
-
-struct client_waits {
-    uint64_t answered; /* commands whose replies have passed a gate, or are in a batch */
-    uint64_t run_us;   /* of all commands, estimated from the runs that were timed */
-    struct wait_trail trail;
-    struct wait_span held;      /* of the next request, with CONNECTION_WAITED */
-    struct parking_place place; /* of that request */
-    int64_t gated_since_us;     /* with is_gated */
-    int64_t counted_until_us;
-    uint64_t wait_us[WAIT_CAUSES];
 };
 
 /* ---- requests ---- */

@@ -1,5 +1,6 @@
 #include "node/worker/hot/hot_commands.h"
 
+#include "base/structures/top_keys.h"
 #include "node/worker/hot/hot_tracking.h"
 #include "node/worker/request/session.h"
 #include "node/worker/state/cluster.h"

@@ -4,9 +4,10 @@
 #include "base/memory.h"
 #include "core/access/permit.h"
 #include "node/worker/hot/hot_tracking.h"
-#include "node/worker/tick/housekeeping.h"
+#include "node/worker/store/locks.h"
 
 #include <math.h>
+#include <string.h>
 
 #define CRONS_PER_SECOND (1000 / HOUSEKEEPING_PERIOD_MS)
 /* OBJECT FREQ grows by so much when the count doubles. */

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "node/worker/hot/hot_keys.h"
 
 #include <sys/resource.h>
 
@@ -51,7 +52,7 @@ void hot_tracking_begin(struct node *node, const struct hot_plan *plan) {
                     top_keys_new(HOT_TRACKING_ROWS, HOT_TRACKING_NAME_BYTES_MAX);
             }
         }
-        worker_configure_notes(node->workers[i]);
+        hot_tracking_configure(node->workers[i]);
         hot_keys_configure(node->workers[i]);
     }
 }
@@ -69,12 +70,20 @@ void hot_tracking_expire(struct node *node) {
     }
 }
 
+void hot_tracking_configure(struct worker *worker) {
+    const struct worker_options *options = worker->node->options;
+    const int64_t slower_than_us = options->slowlog_log_slower_than;
+    worker->executor.times_all = options->latency_monitor_threshold > 0 ||
+                                 hot_tracking_is_active(worker->node) ||
+                                 (slower_than_us >= 0 && slower_than_us < EXECUTOR_EXACT_BELOW_US);
+}
+
 void hot_tracking_cron(struct worker *worker) {
     if (worker->index == 0) {
         hot_tracking_expire(worker->node);
     }
     if (worker->executor.times_all) {
-        worker_configure_notes(worker); /* The run that asked for it may have ended. */
+        hot_tracking_configure(worker); /* The run that asked for it may have ended. */
     }
 }
 

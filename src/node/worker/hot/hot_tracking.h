@@ -10,6 +10,7 @@
 
 #include "core/store/slot_set.h"
 #include "node/worker/hot/hot_keys.h"
+#include "node/worker/state/node.h"
 
 #define HOT_TRACKING_COUNT_DEFAULT 10
 #define HOT_TRACKING_COUNT_MAX 64
@@ -80,5 +81,9 @@ struct top_keys *hot_tracking_keys(const struct node *node, enum hot_metric metr
 void hot_tracking_note(struct worker *worker, const struct hot_run *run, const struct top_key *keys,
                        size_t count);
 void hot_tracking_cron(struct worker *worker);
+
+/* Makes the worker time every command while HOTKEYS or the options need that, and otherwise only a
+ * sample. On the worker's thread, or under a stop. */
+void hot_tracking_configure(struct worker *worker);
 
 #endif

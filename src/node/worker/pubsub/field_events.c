@@ -2,6 +2,8 @@
 
 #include "node/worker/pubsub/pubsub.h"
 
+#include <string.h>
+
 /* Room that a list keeps for the next command. */
 #define KEPT_BYTES_MAX ((size_t)64 * 1024)
 

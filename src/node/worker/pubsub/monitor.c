@@ -2,8 +2,12 @@
 
 #include "base/io/clock.h"
 #include "core/execute/secrets.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/pubsub/notices.h"
+#include "node/worker/request/session.h"
+
+#include <string.h>
 
 /* ---- telling ---- */
 

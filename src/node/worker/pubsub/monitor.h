@@ -8,6 +8,7 @@
 #ifndef TARN_WORKER_MONITOR_H
 #define TARN_WORKER_MONITOR_H
 
+#include "core/commands/command.h"
 #include "node/worker/request/session.h"
 
 /* A command has run on `worker`: tells the monitors of all workers. `redacted` has the bits of
@@ -27,15 +28,6 @@ void monitor_join(struct connection *connection);
 /* The connection stops to be a monitor, if it is one. On its home, or while that stands still. */
 void monitor_leave(struct connection *connection);
 
-/* What is shown in place of an argument that nobody may see. */
-#define REDACTED_TEXT "(redacted)"
-static inline bool argument_is_redacted(uint64_t redacted, uint32_t i) {
-    return (redacted >> (i < 63 ? i : 63) & 1) != 0;
-}
-
 extern const struct command monitor_commands[];
-
-/* Precedes a line of MONITOR in a tunnel, where the line travels as a push. */
-#define TUNNEL_RAN ">2\r\n+ran\r\n"
 
 #endif

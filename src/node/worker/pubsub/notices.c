@@ -13,6 +13,8 @@
 #include "node/worker/tracking/broadcast.h"
 #include "node/worker/tracking/invalidation.h"
 
+#include <string.h>
+
 /* A post is closed at this size. The target can then free a burst in parts as it delivers it. */
 #define POST_BYTES ((size_t)32 * 1024)
 /* Changed keys may fill this fraction of the limit on a burst, because each target copies them. */
@@ -30,15 +32,6 @@ struct notices_post {
     struct buffer bytes;
     struct block *block;       /* replaces `bytes` in a closed post; other targets may share it */
     struct notices_post *next; /* of a chain, which begins with the newest post until it is sent */
-};
-
-struct notices {
-    struct notices_post *posts[KEYSPACE_STORES_MAX]; /* by target; NULL: nothing to tell */
-    bool has_closed;                                 /* some of them are closed */
-    /* What other workers write, who tell this one. */
-    struct mailbox arrivals;
-    atomic_size_t arriving_bytes; /* collected for it, not arrived */
-    atomic_uint lost;             /* bits: kinds it was not told of */
 };
 
 struct notices *notices_new(void) {
@@ -259,10 +252,6 @@ void notices_receive(struct worker *worker) {
 bool notices_are_pending(const struct worker *worker) {
     return atomic_load(&worker->notices->arriving_bytes) != 0 ||
            atomic_load(&worker->notices->lost) != 0;
-}
-
-size_t notices_pending_bytes(const struct worker *worker) {
-    return atomic_load(&worker->notices->arriving_bytes);
 }
 
 void notices_exchange(const struct node *node) {

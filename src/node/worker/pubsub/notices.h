@@ -20,6 +20,7 @@
 #define TARN_WORKER_NOTICES_H
 
 #include "base/span.h"
+#include "node/worker/state/worker_parts.h"
 
 #include <stdint.h>
 
@@ -27,7 +28,6 @@
 #define NOTICES_BYTES_MAX ((size_t)64 * 1024 * 1024)
 
 struct node;
-struct notices;
 struct worker;
 
 enum notice {
@@ -54,8 +54,6 @@ void notices_send(struct worker *worker);
 void notices_receive(struct worker *worker);
 /* Whether other workers have added notices that this worker has not delivered yet. Any thread. */
 bool notices_are_pending(const struct worker *worker);
-/* Returns the size of those notices. Any thread. */
-size_t notices_pending_bytes(const struct worker *worker);
 /* Sends and receives for all workers, while they stand still. Notices that are added later come
  * behind all earlier ones. */
 void notices_exchange(const struct node *node);

@@ -8,10 +8,12 @@
 #include "core/commands/effect_codec.h"
 #include "core/commands/note.h"
 #include "node/worker/connection/batch_memory.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/pubsub/field_events.h"
 #include "node/worker/pubsub/notices.h"
-#include "node/worker/slots/applying.h"
+
+#include <string.h>
 
 /* The heap is compacted while it could free this many bytes, plus this share of its used bytes. */
 #define WASTE_BYTES_MIN ((size_t)512 * 1024)
@@ -38,14 +40,6 @@ struct subscription {
     struct list connection_link;
     struct topic *topic;
     struct connection *connection;
-};
-
-/* What one connection listens to. */
-struct subscriptions {
-    struct list lists[PUBSUB_KINDS]; /* by connection_link */
-    uint32_t counts[PUBSUB_KINDS];
-    size_t bytes; /* of memory, as pubsub_memory_bytes() says */
-    bool is_tls;  /* of the connection, whose transport may close before it unsubscribes */
 };
 
 struct pubsub {
@@ -437,23 +431,6 @@ bool pubsub_any(const struct connection *connection,
     return false;
 }
 
-uint32_t pubsub_count(const struct connection *connection, enum pubsub_kind kind) {
-    return connection->subscriptions == NULL ? 0 : connection->subscriptions->counts[kind];
-}
-
-size_t pubsub_subscriptions(const struct connection *connection) {
-    size_t count = 0;
-    for (int kind = 0; kind < PUBSUB_KINDS; kind++) {
-        count += pubsub_count(connection, (enum pubsub_kind)kind);
-    }
-    return count;
-}
-
-size_t pubsub_memory_bytes(const struct connection *connection) {
-    const struct subscriptions *subscriptions = connection->subscriptions;
-    return subscriptions == NULL ? 0 : sizeof(*subscriptions) + subscriptions->bytes;
-}
-
 /* ---- messages ---- */
 
 struct message {
@@ -758,7 +735,6 @@ void pubsub_notify_configure(struct worker *worker) {
     /* Without one of these there is no channel to tell. */
     observer->event_classes =
         (classes & (EVENT_KEYSPACE | EVENT_KEYEVENT | EVENT_SUBKEYS)) != 0 ? classes : 0;
-    applying_note_listeners(worker);
 }
 
 /* A channel that begins so, or a pattern that does not begin otherwise. */

@@ -23,13 +23,11 @@
 
 #include "base/block.h"
 #include "node/worker/request/session.h"
+#include "node/worker/state/subscriptions.h"
 
 #define PUBSUB_SHARED_BYTES_MIN BLOCK_BYTES_MIN
 
 struct pubsub;
-
-enum pubsub_kind { PUBSUB_CHANNEL, PUBSUB_PATTERN, PUBSUB_SHARD_CHANNEL };
-#define PUBSUB_KINDS 3
 
 struct pubsub *pubsub_new(struct worker *worker);
 /* All connections are gone. */
@@ -55,13 +53,6 @@ bool pubsub_any(const struct connection *connection,
 bool pubsub_is_subscribed(struct connection *connection, enum pubsub_kind kind, struct span name);
 /* Whether a subscription to this name may get keyspace events. */
 bool pubsub_may_match_events(enum pubsub_kind kind, struct span name);
-
-/* How many it listens to, of one kind and in all. Whoever holds the connection. */
-uint32_t pubsub_count(const struct connection *connection, enum pubsub_kind kind);
-size_t pubsub_subscriptions(const struct connection *connection);
-/* Bytes of memory that the connection's subscriptions take. Each counts the name of its channel in
- * full, though subscribers of one channel share it. */
-size_t pubsub_memory_bytes(const struct connection *connection);
 
 /* Pushes a message to this worker's subscribers; answers how many got it. PUBSUB_CHANNEL also
  * reaches those of patterns; PUBSUB_SHARD_CHANNEL does not. */

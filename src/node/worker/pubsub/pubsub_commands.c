@@ -2,7 +2,9 @@
 
 #include "base/glob.h"
 #include "core/cluster/member/bus/bus_publication.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/pubsub/returned_messages.h"
+#include "node/worker/request/session.h"
 
 /* ---- subscribing ---- */
 

@@ -3,6 +3,8 @@
 #include "core/cluster/member/bus/bus_publication.h"
 #include "core/forwarding/mux.h"
 #include "node/worker/pubsub/notices.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/request/session.h"
 
 bool returned_messages_fit(const struct session *session) {
     const struct connection *connection = session->connection;

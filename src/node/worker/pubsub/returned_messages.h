@@ -10,6 +10,7 @@
 
 #include "core/forwarding/message_batch.h"
 #include "node/worker/pubsub/pubsub.h"
+#include "node/worker/state/subscriptions.h"
 
 /* Whether the session's PUBLISH or SPUBLISH is to be returned. A message that exceeds the size
  * limit of the batch or of the cluster bus is not. It is published on this node, whose subscribers

@@ -1,7 +1,8 @@
 #include "node/worker/request/client_counts.h"
 
 #include "core/commands/keyspace/carriage.h"
-#include "node/worker/session/transactions.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/state/worker.h"
 
 /* Returns the text of an error reply without its dash, or a span with NULL bytes. */
 static struct span error_of(const struct counted_reply *counted) {

@@ -14,6 +14,7 @@
 #ifndef TARN_WORKER_CLIENT_COUNTS_H
 #define TARN_WORKER_CLIENT_COUNTS_H
 
+#include "node/worker/state/connection.h"
 #include "node/worker/state/worker.h"
 
 /* The commands with which a cross-shard request only names keys to lock or watch. Every version

@@ -78,13 +78,6 @@ bool databases_is_lacking(const struct cluster *cluster, uint32_t database, stru
 
 /* ---- the anchor ---- */
 
-bool databases_are_open(const struct cluster *cluster) {
-    const struct map *map = cluster->map;
-    const struct map_slot *anchor = &map->slots[SLOT_ANCHOR];
-    return map->is_anchored ||
-           (anchor->migrating_to == MAP_NOBODY && anchor->importer == MAP_NOBODY);
-}
-
 void databases_look(struct worker *worker) {
     const struct store *store = worker_store(worker);
     uint32_t count = store->database_count;

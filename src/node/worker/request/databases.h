@@ -16,6 +16,7 @@
 #define TARN_WORKER_DATABASES_H
 
 #include "core/execute/request_walk.h"
+#include "node/worker/state/cluster_parts.h"
 
 #include <stdatomic.h>
 
@@ -23,15 +24,6 @@ struct cluster;
 struct connection;
 struct request;
 struct worker;
-
-/* What workers and the cluster's thread tell each other. */
-struct anchor {
-    /* By store: 1 + the number of databases up to the highest whole one with keys. 0: the store's
-     * worker has not looked yet. */
-    atomic_uint filled_databases[KEYSPACE_STORES_MAX];
-    atomic_uint least_databases; /* from the cluster's thread: each node has so many; or 0 */
-    atomic_uint poorest_node;    /* likewise: the node of the map that has no more */
-};
 
 /* Returns a walk over the commands that the request runs: its own, or the queue if it is EXEC. */
 struct request_walk databases_walk(const struct connection *connection,
@@ -56,9 +48,6 @@ uint32_t databases_highest_named(const struct connection *connection,
 /* Whether a node of the cluster lacks this database. Then the error, which names the node, is
  * appended. */
 bool databases_is_lacking(const struct cluster *cluster, uint32_t database, struct buffer *error);
-
-/* Whether the map lets the anchor's primary add keys to whole databases. */
-bool databases_are_open(const struct cluster *cluster);
 
 /* Notes whether the worker's store has keys of whole databases. Each period, in a cluster. The
  * store must be usable. */

@@ -8,6 +8,8 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/access/permit.h"
+#include "node/worker/request/script_footprint.h"
+#include "node/worker/state/cluster.h"
 
 #include <ctype.h>
 

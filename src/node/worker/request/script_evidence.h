@@ -11,6 +11,8 @@
 #define TARN_WORKER_SCRIPT_EVIDENCE_H
 
 #include "base/io/mutex.h"
+#include "core/cluster/member/formats/unsafe_scripts.h"
+#include "core/store/keyspace.h"
 #include "node/worker/request/script_footprint.h"
 
 /* The most scripts that one worker records in a second. This bounds the cost of applications that

@@ -1,8 +1,11 @@
 #include "node/worker/request/script_footprint.h"
 
 #include "core/commands/sort/sort_pattern.h"
+#include "node/worker/request/databases.h"
+#include "node/worker/state/cluster.h"
 
 #include <stdio.h>
+#include <string.h>
 
 /* Adds an access, with the first declared key as a sample if that key is in the same database.
  * Returns NULL if the database already has an access, or the footprint is full. */

@@ -10,6 +10,7 @@
 #define TARN_WORKER_SCRIPT_FOOTPRINT_H
 
 #include "core/cluster/member/formats/unsafe_scripts.h"
+#include "core/execute/queued_command.h"
 #include "node/worker/state/cluster.h"
 
 /* Unsafe accesses to further databases in the same run are not recorded. */

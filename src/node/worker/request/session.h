@@ -50,6 +50,13 @@ const char *command_title(const struct command_entry *container, char title[COMM
 void session_reply_syntax_error(struct session *session);
 /* "ERR unknown subcommand or wrong number of arguments for 'x'. Try CONTAINER HELP." */
 void session_reply_usage_error(struct session *session);
+/* What is shown in place of an argument that nobody may see. */
+#define REDACTED_TEXT "(redacted)"
+
+static inline bool argument_is_redacted(uint64_t redacted, uint32_t i) {
+    return (redacted >> (i < 63 ? i : 63) & 1) != 0;
+}
+
 /* Neither MONITOR nor the slow log shows argument i of this run. */
 static inline void session_redact(struct session *session, uint32_t i) {
     session->worker->redacted_args |= UINT64_C(1) << (i < 63 ? i : 63);

@@ -3,11 +3,19 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/units.h"
-#include "node/worker/connection/gate.h"
+#include "node/worker/admission/slot_admission.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/request/session.h"
 #include "node/worker/running/crash_details.h"
+#include "node/worker/running/delays.h"
 #include "node/worker/running/dispatch.h"
+#include "node/worker/running/parsing.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/deadlines.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/redirection.h"
 
 /* Somebody was about to finish a wait that is due: it is looked at again then. */
@@ -33,7 +41,7 @@ void blocking_begin(struct connection *connection, struct blocked *blocked) {
     atomic_fetch_add(&node->counters.blocked_with_timeout,
                      counts && blocked->due_us != DEADLINE_NEVER);
     if (blocked->kind->is_there != NULL) {
-        gate_await_begin(node);
+        progress_await_begin(node);
     }
 }
 
@@ -124,14 +132,6 @@ void blocking_arrive(struct connection *connection) {
 
 /* ---- the end ---- */
 
-void blocking_abandon(struct connection *connection) {
-    /* While it is away, the worker that has it may be about to block it. */
-    struct blocked *blocked = connection->is_away ? NULL : connection->blocked;
-    if (blocked != NULL && blocked->kind->abandon != NULL) {
-        blocked->kind->abandon(blocked);
-    }
-}
-
 void blocking_forget(struct connection *connection) {
     struct blocked *blocked = connection->blocked;
     struct worker *home = connection->home;
@@ -144,7 +144,7 @@ void blocking_forget(struct connection *connection) {
         atomic_fetch_sub(&home->node->counters.blocked_with_timeout,
                          counts && blocked->due_us != DEADLINE_NEVER);
         if (blocked->kind->is_there != NULL) {
-            gate_await_end(home->node);
+            progress_await_end(home->node);
         }
     }
     loop_timer_stop(home->loop, &blocked->timer);
@@ -191,11 +191,27 @@ bool blocking_end(struct connection *connection, const char *error) {
 }
 
 /* Whether the command waits for keys in a cluster. Then the map decides where it belongs:
- * cluster_redirect_blocked(). The map knows nothing of CLUSTER FOLLOW, and a command that went on
+ * blocking_redirect_all(). The map knows nothing of CLUSTER FOLLOW, and a command that went on
  * waiting then would take elements out of the copy. */
 static bool follows_map(const struct node *node, const struct blocked *blocked) {
     return node->cluster != NULL && !node_state(node)->follows_redis &&
            blocked->command.command->command->keys[0].flags != 0;
+}
+
+void blocking_redirect_all(const struct node *node) {
+    ASSERT(node_is_stopped(node));
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        LIST_FOR_EACH(link, &node->workers[i]->connections) {
+            struct connection *connection = LIST_ENTRY(link, struct connection, link);
+            struct buffer error = BUFFER_EMPTY;
+            if (connection->blocked != NULL && !blocking_is_for_job(connection->blocked) &&
+                cluster_refuses_blocked(connection, &error)) {
+                buffer_append_byte(&error, '\0');
+                blocking_end(connection, error.bytes);
+            }
+            buffer_free(&error);
+        }
+    }
 }
 
 void blocking_end_all(struct node *node) {
@@ -261,19 +277,13 @@ static void end_overdue(struct worker *worker) {
         struct connection *connection = connection_at(worker->overdue.next);
         /* The connection also stays blocked if its reply must wait behind gated output. */
         connection_move(connection, CONNECTION_BLOCKED, &worker->blocked);
-        if (connection->blocked->looks) {
+        if (connection->blocked->is_over) {
+            blocking_finish(connection);
+        } else if (connection->blocked->looks) {
             start_waiting(connection);
         } else if (awaits_lease(worker, connection->blocked) || !blocking_time_out(connection)) {
             start_timer(connection, AGAIN_MS);
         }
-    }
-}
-
-void blocking_drop_plan(struct connection *connection) {
-    if (connection->plan != NULL) {
-        connection->plan->kind->release(connection->plan);
-        connection->plan = NULL;
-        connection->has_override_plan = false;
     }
 }
 

@@ -17,46 +17,10 @@
 #ifndef TARN_WORKER_BLOCKING_H
 #define TARN_WORKER_BLOCKING_H
 
+#include "node/worker/request/blocked.h"
 #include "node/worker/request/session.h"
 
 #define BLOCKING_UNBLOCKED "UNBLOCKED client unblocked via CLIENT UNBLOCK"
-
-struct blocked;
-
-struct blocking_kind {
-    bool is_job; /* even for a command that can also wait for keys: blocking_is_for_job() */
-    /* Whether the wait is over. Called in each tick in which the log or replicas may have advanced,
-     * or in which the end of a job woke the worker. NULL: the code that ends the wait calls
-     * blocking_finish() itself. */
-    bool (*is_there)(const struct connection *connection, const struct blocked *blocked);
-    /* Writes the reply, when it is there or the time is over. */
-    void (*answer)(struct connection *connection, const struct blocked *blocked);
-    /* Nobody else is to finish the wait from now on. False: somebody is about to. NULL: nobody else
-     * ever does. */
-    bool (*withdraw)(struct blocked *blocked);
-    /* Answers when the command is to look again though nothing came, or DEADLINE_NEVER; if that is
-     * over, it does so now. NULL: never. */
-    int64_t (*look)(struct blocked *blocked);
-    /* The client has gone, and release() follows: nobody is to begin to finish the wait. Or
-     * NULL. */
-    void (*abandon)(struct blocked *blocked);
-    /* The connection lets go of it. */
-    void (*release)(struct blocked *blocked);
-};
-
-/* The first member of what a kind knows. */
-struct blocked {
-    const struct blocking_kind *kind;
-    struct queued_command command; /* copied */
-    int64_t due_us;                /* DEADLINE_NEVER: it waits without end */
-    uint64_t redacted_args;        /* as worker.redacted_args when it ran */
-    uint64_t number;               /* of the job, for kinds that need to know no more */
-    int64_t ran_us;                /* time that the command took so far */
-    struct loop_timer timer;
-    bool looks;   /* the timer is for another look, not for the end */
-    char *error;  /* the answer instead of the kind's, or NULL */
-    bool is_over; /* ended while the connection was away, or gated: it is answered behind that */
-};
 
 /* False: the command runs inside EXEC, and answers what there is. */
 bool blocking_is_possible(const struct session *session);
@@ -65,13 +29,6 @@ void blocking_begin(struct connection *connection, struct blocked *blocked);
 /* For a command that has begun a job: a wait for it, which blocking_free() releases. */
 struct blocked *blocking_new(const struct blocking_kind *kind, uint64_t number);
 void blocking_free(struct blocked *blocked);
-/* True: the command waits for a job of its own. Neither CLIENT UNBLOCK, nor a role that changes,
- * nor a client that has ended its side of the socket breaks that off, and INFO does not count it,
- * as redis-server does such work without letting others in. */
-static inline bool blocking_is_for_job(const struct blocked *blocked) {
-    return blocked->kind->is_job ||
-           (blocked->command.command->command->flags & COMMAND_BLOCKING) == 0;
-}
 /* A connection with a blocked command is at home. */
 void blocking_arrive(struct connection *connection);
 
@@ -85,16 +42,17 @@ bool blocking_time_out(struct connection *connection);
  * closed. In a cluster, commands that wait for keys go on waiting, until a map redirects them,
  * unless the node follows a redis-server. Under a stop of all workers. */
 void blocking_end_all(struct node *node);
+/* The map or its state is another one: blocked commands that wait for a key of a slot that is not
+ * served here any more are answered so. A slot that is on its way keeps them until it has another
+ * owner, unless they name other slots, too. Under a stop of all workers. */
+void blocking_redirect_all(const struct node *node);
+
 /* What it waited for has come: writes the answer, and lets the next request run. An answer that
  * shows data does not join a reply that waits for the log: it comes when that has left, and waits
  * for its own position. */
 void blocking_finish(struct connection *connection);
-/* The connection is to be closed: what its command would take is left for others. */
-void blocking_abandon(struct connection *connection);
 /* The connection goes: it waits no more. */
 void blocking_forget(struct connection *connection);
-/* Releases connection.plan, if there is one. */
-void blocking_drop_plan(struct connection *connection);
 
 /* With each tick: ends the waits whose time is over, or for which something came. */
 void blocking_step(struct worker *worker);

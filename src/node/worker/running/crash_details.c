@@ -1,8 +1,8 @@
 #include "node/worker/running/crash_details.h"
 
-#include "core/access/users.h"
 #include "core/execute/command_outline.h"
 #include "node/worker/running/waiter.h"
+#include "node/worker/state/connection_state.h"
 
 #define LONG_READS_MAX 16
 #define VISITED_CONNECTIONS_MAX 1000000 /* of one worker */

@@ -5,7 +5,9 @@
 #include "core/commands/wait.h"
 #include "node/worker/admission/admission.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/waits.h"
 #include "node/worker/running/dispatch.h"
+#include "node/worker/state/connection_state.h"
 
 /* Returns the monotonic time. */
 static int64_t now_ms(void) {
@@ -153,21 +155,6 @@ void delay_sweep(struct connection *connection) {
 }
 
 /* ---- replies that this node holds ---- */
-
-/* A tunnel never lingers, because it closes in both directions at once. A connection over the limit
- * is counted too, until the caller's connection_close() subtracts it. */
-bool delay_try_linger(struct connection *connection) {
-    if (connection->face == FACE_TUNNEL) {
-        return false;
-    }
-    if (connection->is_lingering) {
-        return true;
-    }
-    struct node *node = connection->home->node;
-    const int64_t others = atomic_fetch_add(&node->counters.lingering_clients, 1);
-    connection->is_lingering = true;
-    return others < DELAY_LINGERING_MAX && 8 * others < node->options->maxclients;
-}
 
 bool delay_linger_has_expired(const struct connection *connection) {
     return connection->is_lingering && !quorum_gate_is_empty(connection) &&

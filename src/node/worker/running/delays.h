@@ -16,6 +16,8 @@
 #ifndef TARN_WORKER_DELAYS_H
 #define TARN_WORKER_DELAYS_H
 
+#include "node/worker/state/connection_parts.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -28,19 +30,8 @@
 #define DELAY_STALL_MS 2000
 /* Twice the default write-quorum-timeout. */
 #define DELAY_LINGER_MS 10000
-/* For the whole node. The limit is lower if that exceeds an eighth of maxclients. */
-#define DELAY_LINGERING_MAX 128
 
 struct connection;
-
-/* The delay of a connection's next request. Valid if that request has `is_delayed`. */
-struct delay {
-    int64_t since_ms;
-    int64_t due_ms;      /* the timeout of a command that waits for keys; 0: none */
-    int64_t failover_ms; /* when the request was first seen waiting for a former primary, or 0 */
-    bool was_awaited;    /* see DELAY_AWAITED_MS */
-    bool is_outage;      /* the shard is known to be unavailable */
-};
 
 /* Returns the delay of the next request. The first call for a request starts the clock. */
 struct delay *delay_of(struct connection *connection);
@@ -72,8 +63,6 @@ void delay_sweep(struct connection *connection);
 
 /* ---- replies that this node holds ---- */
 
-/* Lets the connection linger, as in rule 4. Returns false if it must be closed instead. */
-bool delay_try_linger(struct connection *connection);
 /* Whether the connection's held replies have made no progress for DELAY_LINGER_MS. */
 bool delay_linger_has_expired(const struct connection *connection);
 

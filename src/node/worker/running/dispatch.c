@@ -8,19 +8,24 @@
 #include "node/worker/cold/expansion.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/spilling.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
+#include "node/worker/connection/slow_log.h"
+#include "node/worker/connection/waits.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/request/client_counts.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/request/session.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/crash_details.h"
 #include "node/worker/running/long_reads.h"
+#include "node/worker/running/stop_runner.h"
 #include "node/worker/running/waiter.h"
-#include "node/worker/session/transactions.h"
 #include "node/worker/slots/compacting.h"
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/slots/slot_load.h"
@@ -205,7 +210,7 @@ static bool run_session(struct worker *worker, struct connection *connection,
     *session = session_of(worker, connection, command);
     command->command->command->session(session);
     if ((command->command->command->flags & COMMAND_ALL_WORKERS) != 0) {
-        admission_refresh(worker); /* REPLICAOF and CONFIG SET count for the next request. */
+        refusal_refresh(worker); /* REPLICAOF and CONFIG SET count for the next request. */
         /* INFO and the other reports have neither flag. */
         if ((command->command->command->flags & (COMMAND_ADMIN | COMMAND_NO_SCRIPT)) != 0) {
             parking_wake_all(worker->node);
@@ -807,7 +812,7 @@ static void queue(struct worker *worker, struct connection *connection,
                   const struct request *request) {
     struct queued_command queued = request_command(connection, request);
     if (UNLIKELY(!transaction_queue(connection->transaction, &queued))) {
-        admission_reject(worker, connection, request->command, PARSER_OUT_OF_MEMORY);
+        refusal_reply(worker, connection, request->command, PARSER_OUT_OF_MEMORY);
         return;
     }
     reply_status(&connection->reply, "QUEUED");

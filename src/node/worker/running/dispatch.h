@@ -8,6 +8,7 @@
 #ifndef TARN_WORKER_DISPATCH_H
 #define TARN_WORKER_DISPATCH_H
 
+#include "base/protocol/reply.h"
 #include "node/worker/admission/route.h"
 #include "node/worker/request/session.h"
 

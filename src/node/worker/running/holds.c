@@ -2,15 +2,19 @@
 
 #include "base/io/clock.h"
 #include "node/worker/admission/admission.h"
-#include "node/worker/cold/compressing.h"
+#include "node/worker/admission/pin_waits.h"
+#include "node/worker/admission/slot_holds.h"
+#include "node/worker/admission/write_pacing.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
-#include "node/worker/connection/quorum_gate.h"
+#include "node/worker/running/delays.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/deadlines.h"
 #include "node/worker/state/read_leases.h"
-#include "node/worker/tick/housekeeping.h"
+#include "node/worker/state/shortage.h"
+#include "node/worker/store/locks.h"
 
 #include <stdio.h>
 
@@ -74,7 +78,7 @@ static bool lease_wait_is_over(struct worker *worker) {
 
 /* Each tick lets some small writes pass while values are being compressed. */
 static bool writes_are_exempt(struct worker *worker) {
-    return compressing_is_possible(worker->node);
+    return shortage_can_compress(worker->node);
 }
 
 /* ---- the rows ---- */
@@ -180,7 +184,7 @@ static unsigned node_state_of(const struct worker *worker) {
     return (unsigned)worker->lacks_lease | (unsigned)worker->log_has_failed << 1 |
            (unsigned)node_log_is_at_max(node) << 2 | (unsigned)node_flags_refuse(node) << 3 |
            (unsigned)worker->is_paused << 4 | (unsigned)admission_has_replicas(node) << 5 |
-           (unsigned)quorum_lacks_space(&node->quorum, quorum_gate_members(node) - 1) << 6 |
+           (unsigned)quorum_lacks_space(&node->quorum, node_write_quorum(node) - 1) << 6 |
            (unsigned)node_has_flag(node, NODE_IS_CUT_OFF) << 7;
 }
 

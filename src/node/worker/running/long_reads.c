@@ -3,18 +3,17 @@
 #include "base/headroom.h"
 #include "base/io/clock.h"
 #include "core/store/open_reads.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/crash_details.h"
 #include "node/worker/slots/slot_load.h"
 
 /* No step begins once the reads of a store have run this long in one tick. */
 #define TICK_US 250
-/* An open KEYS slows every write, and keeps state for each changed slot. That can exceed 1 MB even
- * if no key matches. */
-#define KEYS_READS_MAX 2
 
 /* The sizes are just below size classes of the allocator, because the last element exceeds them. */
 #define AT_ONCE_BYTES ((size_t)496 * 1024)
@@ -45,21 +44,6 @@ struct waiting_read {
     struct post post;    /* counts `run` in the store of the first key */
     struct slot_run run; /* its command is NULL until the read has been answered */
 };
-
-/* Whether the command is KEYS, the only long read that visits the keys of every store. */
-static bool is_keys(const struct command_entry *entry) {
-    return entry != NULL && (entry->command->rules & RULE_READS_LONG) != 0 &&
-           (entry->command->flags & COMMAND_GATHERS) != 0;
-}
-
-bool long_reads_hold(struct connection *connection) {
-    struct request *request = &connection->requests->items[connection->requests->next];
-    if (!is_keys(request->command) || atomic_load(&connection->home->keys_reads) < KEYS_READS_MAX) {
-        return false;
-    }
-    request->awaits_store = true;
-    return true;
-}
 
 /* Whether the reply is complete. Meanwhile, it may be declared as memory in transit. */
 static bool is_there(const struct connection *connection, const struct blocked *blocked) {
@@ -104,7 +88,7 @@ static void release(struct blocked *blocked) {
     waiting->connection->long_read = NULL;
     long_read_release(waiting->read);
     atomic_fetch_sub(&waiting->connection->home->node->counters.long_reads, 1);
-    if (is_keys(blocked->command.command)) {
+    if (command_is_keys(blocked->command.command)) {
         const unsigned count = atomic_fetch_sub(&waiting->connection->home->keys_reads, 1);
         ASSERT(count > 0);
         parking_wake(node, HOLD_KEYS_READ);
@@ -136,7 +120,7 @@ void long_reads_begin(struct worker *worker, struct connection *connection,
         /* Only statistics miss the arguments. */
         waiting->blocked.command = (struct queued_command){.command = command->command};
     }
-    if (is_keys(command->command)) {
+    if (command_is_keys(command->command)) {
         atomic_fetch_add(&connection->home->keys_reads, 1);
     }
     atomic_fetch_add(&worker->node->counters.long_reads, 1);

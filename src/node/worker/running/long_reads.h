@@ -20,8 +20,6 @@ extern const struct read_limits long_reads_limits;
 /* Returns the limits for the connection's read during an overflow. */
 const struct read_limits *long_reads_overflow_limits(const struct connection *connection);
 
-/* Whether the connection's next request must be held under rule 5. */
-bool long_reads_hold(struct connection *connection);
 /* Blocks the connection until connection.long_read is done. The command's reply began at the mark,
  * and is taken out of the output. The worker still has the command's stores. */
 void long_reads_begin(struct worker *worker, struct connection *connection,
@@ -33,10 +31,5 @@ void long_reads_schedule(const struct worker *worker);
 void long_reads_step(struct worker *worker);
 /* Stops or resumes these steps in all stores, for tests. Under a stop. */
 void long_reads_pause(const struct worker *worker, bool is_paused);
-
-/* Returns the memory of the connection's unfinished reply. */
-static inline size_t long_reads_bytes(const struct connection *connection) {
-    return connection->long_read == NULL ? 0 : long_read_bytes(connection->long_read);
-}
 
 #endif

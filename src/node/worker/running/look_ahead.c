@@ -5,6 +5,7 @@
 #include "core/store/fields.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/state/worker.h"
+#include "node/worker/store/locks.h"
 
 static inline void know_key(const struct worker *worker, const struct span *args, uint32_t index,
                             struct request *request) {

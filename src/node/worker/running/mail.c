@@ -1,36 +1,13 @@
 #include "node/worker/running/mail.h"
 
 #include "base/units.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/running/blocking.h"
-#include "node/worker/running/look_ahead.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/worker.h"
-
-void worker_post(struct worker *worker, struct post *post) {
-    if (mailbox_push(&worker->mailbox, &post->mail)) {
-        loop_wake(worker->loop);
-    }
-}
-
-void worker_post_to_store(struct worker *worker, struct post *post) {
-    if (mailbox_push(&worker->store_posts, &post->mail)) {
-        worker_ask_chores(worker);
-    }
-}
-
-/* Timer callback: makes the next tick do the housekeeping of the worker's store. */
-static void chores_are_due(void *context) {
-    struct worker *worker = context;
-    atomic_store(&worker->has_chores, true);
-}
-
-void worker_ask_chores_in(struct worker *worker, struct loop_timer *timer, uint64_t wait_ms) {
-    if (!loop_timer_is_running(timer)) {
-        loop_timer_start(worker->loop, timer, wait_ms, 0, chores_are_due, worker);
-    }
-}
 
 /* It is home: its next request runs, unless the last one is blocked. */
 static void arrive(struct worker *worker, struct connection *connection) {

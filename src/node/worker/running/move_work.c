@@ -4,13 +4,14 @@
 #include "base/memory.h"
 #include "core/commands/image_effects.h"
 #include "core/store/cold/cold_arrivals.h"
+#include "core/store/cold/cold_space.h"
 #include "core/store/compression/compression_sweep.h"
 #include "core/store/pinned_slots.h"
 #include "core/store/spread_keys.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/replay_fetch.h"
 #include "node/worker/connection/gate.h"
-#include "node/worker/slots/cutting.h"
+#include "node/worker/running/stop_runner.h"
 #include "node/worker/slots/memory_warning.h"
 #include "node/worker/slots/move_digest.h"
 #include "node/worker/slots/move_payload.h"
@@ -19,9 +20,11 @@
 #include "node/worker/slots/store_task.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/write_token.h"
+#include "node/worker/store/locks.h"
 #include "node/worker/store/notes.h"
 
 #include <stdio.h>
+#include <string.h>
 
 /* Skipping a slot, bucket or record takes this much of a step's budget. */
 #define LOOK_BYTES ((size_t)16)

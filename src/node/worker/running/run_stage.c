@@ -1,14 +1,20 @@
 #include "node/worker/running/run_stage.h"
 
 #include "node/worker/admission/admission.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/waits.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/crash_details.h"
+#include "node/worker/running/delays.h"
 #include "node/worker/running/dispatch.h"
 #include "node/worker/running/holds.h"
 #include "node/worker/running/look_ahead.h"
 #include "node/worker/running/mail.h"
+#include "node/worker/running/parsing.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/queues.h"
 #include "node/worker/tracking/tracking.h"
 
@@ -128,7 +134,7 @@ static inline bool remote_is_needless(const struct worker *worker,
     return request->command != NULL && request->command->is_plain &&
            cluster_serves(worker->node->cluster, connection, request) &&
            connection->transaction == NULL && !connection->is_diverted &&
-           !admission_may_refuse(worker) && !cluster_holds_slots(worker->node->cluster);
+           !refusal_is_possible(worker) && !cluster_holds_slots(worker->node->cluster);
 }
 
 /* Asks the layers above where the request of a connection that sees one server runs. */
@@ -196,9 +202,12 @@ static void run_requests(struct worker *worker, struct connection *connection) {
         if (UNLIKELY(worker->node->worker_count > 1)) {
             find_route(worker, connection, request, &route);
         }
-        if (UNLIKELY(worker->may_hold) && admission_holds_for_backlog(worker, connection, &route)) {
-            hold(worker, connection);
-            return;
+        if (UNLIKELY(worker->may_hold)) {
+            serving_step(worker);
+            if (admission_holds_for_backlog(worker, connection, &route)) {
+                hold(worker, connection);
+                return;
+            }
         }
         enum dispatch_outcome outcome =
             dispatch_request(worker, connection, request, false, &route);
@@ -274,7 +283,7 @@ static inline void run_and_check(struct worker *worker, struct connection *conne
 static enum dispatch_outcome dispatch_stopped(struct worker *worker,
                                               struct connection *connection) {
     struct request *request = &connection->requests->items[connection->requests->next];
-    admission_refresh(worker); /* An earlier call of this stop may have changed the node. */
+    refusal_refresh(worker); /* An earlier call of this stop may have changed the node. */
     const enum remote_outcome routed =
         connection_sees_one_server(connection)
             ? worker->node->remote->route_stopped(worker, connection, request)

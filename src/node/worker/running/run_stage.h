@@ -8,10 +8,15 @@
 
 #include "node/worker/running/serving.h"
 #include "node/worker/state/worker.h"
+#include "node/worker/store/locks.h"
 
 /* Runs requests group by group, up to the tick's limits: first those of light connections, and then
  * the backlog. */
 void run_stage(struct worker *worker);
+/* Runs the connection's next request while all other workers stand still, and sends it on
+ * its way. */
+void worker_run_stopped(struct worker *worker, struct connection *connection);
+
 /* Answers all runnable connections while a script is busy: busy.h. */
 void run_stage_busy(struct worker *worker);
 

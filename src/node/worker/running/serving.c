@@ -1,14 +1,16 @@
 #include "node/worker/running/serving.h"
 #include "core/store/pins.h"
 
+#include "core/commands/keyspace/carriage.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/admission/admission.h"
+#include "node/worker/admission/slot_admission.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/pubsub/notices.h"
+#include "node/worker/request/key_holds.h"
 #include "node/worker/running/crash_details.h"
 #include "node/worker/running/waiter.h"
 #include "node/worker/slots/applying.h"
-#include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/slot_load.h"
 #include "node/worker/state/cluster.h"
 
@@ -37,9 +39,21 @@ static bool follows_key(const struct worker *worker, struct waiter *waiter,
     return follows;
 }
 
+/* Whether the waiter's user may no longer run the command. The waiter keeps the reason. The user
+ * still exists, because deleting a user closes its connections. A cross-shard wait takes nothing,
+ * and its entry node checks the user. */
+static bool is_denied(struct waiter *waiter) {
+    const struct queued_command *command = &waiter->blocked.command;
+    if (!carriage_has(command->command->command)) {
+        waiter->denial =
+            permission_denial(waiter->home->node, waiter->user, command, waiter->database);
+    }
+    return waiter->denial.reason != DENIED_NOTHING;
+}
+
 /* Runs the blocked command for a ready key. Returns true if the command has written its reply. */
 static bool run(struct worker *worker, struct waiter *waiter, const struct waiter_key *key) {
-    if (permission_denies_waiter(waiter) || follows_key(worker, waiter, key)) {
+    if (is_denied(waiter) || follows_key(worker, waiter, key)) {
         return true;
     }
     const struct queued_command *command = &waiter->blocked.command;

@@ -16,22 +16,13 @@
 #define TARN_WORKER_SERVING_H
 
 #include "node/worker/state/worker.h"
+#include "node/worker/store/locks.h"
 
 /* The interval at which skipped waiters are retried if no event announces that they may run. */
 #define SERVING_RETRY_MS 20
 
-/* Whether a key is ready in one of these stores, which are usable, and has not been served yet. */
-static inline bool serving_is_due_in(const struct worker *worker, uint64_t stores) {
-    for (uint64_t left = stores; left != 0; left &= left - 1) {
-        if (!list_is_empty(&worker->node->keyspace->stores[locks_first(left)]->watches.ready)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static inline bool serving_is_due(const struct worker *worker) {
-    return serving_is_due_in(worker, worker->locks.usable);
+    return locks_have_ready_keys(worker, worker->locks.usable);
 }
 
 /* Serves the ready keys of all usable stores. False: a stop must do it, and until then the worker

@@ -6,8 +6,11 @@
 #include "node/worker/access/permission.h"
 #include "node/worker/admission/route.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/running/blocking.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/deadlines.h"
+
+#include <string.h>
 
 static struct waiter *waiter_of(const struct blocked *blocked) {
     return LIST_ENTRY(blocked, struct waiter, blocked);
@@ -218,7 +221,9 @@ static void answer(struct connection *connection, const struct blocked *blocked)
     struct waiter *waiter = waiter_of(blocked);
     note_answer(connection, waiter);
     if (waiter->is_served) {
-        permission_answer_waiter(connection, waiter);
+        if (waiter->denial.reason != DENIED_NOTHING) {
+            permission_refuse(connection, &blocked->command, waiter->denial);
+        }
         reply_append(&connection->reply, &waiter->reply);
         waiter->is_answered = true;
         return;

@@ -23,6 +23,7 @@
 #define TARN_WORKER_WAITER_H
 
 #include "core/commands/wait.h"
+#include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/tracking/tracking.h"
 

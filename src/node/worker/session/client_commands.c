@@ -5,7 +5,12 @@
 #include "base/logger_style.h"
 #include "base/memory.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/request/session.h"
 #include "node/worker/session/tracking_commands.h"
+
+#include <string.h>
 
 /* ---- CLIENT PAUSE and UNPAUSE ---- */
 

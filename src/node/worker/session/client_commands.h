@@ -3,6 +3,7 @@
 #ifndef TARN_WORKER_CLIENT_COMMANDS_H
 #define TARN_WORKER_CLIENT_COMMANDS_H
 
+#include "core/commands/command.h"
 #include "node/worker/request/session.h"
 
 /* Copies a name, or forgets the old one when it is empty. */

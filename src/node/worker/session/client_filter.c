@@ -4,9 +4,11 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/access/users.h"
+#include "node/worker/request/session.h"
 #include "node/worker/session/transactions.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* The letters that CLIENT LIST of Valkey can show. */
 #define FLAG_LETTERS "OSMPxbtRBdcuAUreTIiEN"

@@ -2,8 +2,9 @@
  * still. */
 #include "base/memory.h"
 #include "node/worker/connection/client_ids.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/request/session.h"
 #include "node/worker/running/blocking.h"
-#include "node/worker/session/client_commands.h"
 #include "node/worker/session/client_filter.h"
 #include "node/worker/session/transactions.h"
 

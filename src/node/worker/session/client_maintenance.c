@@ -1,6 +1,7 @@
 /* CLIENT MAINT_NOTIFICATIONS: a client asks for the pushes of
  * node/worker/connection/maintenance.h. */
-#include "node/worker/session/client_commands.h"
+#include "node/worker/request/session.h"
+#include "node/worker/slots/slot_notices.h"
 #include "node/worker/state/cluster.h"
 
 /* A node has one address for all clients, so internal and external mean the same. Returns

@@ -1,6 +1,6 @@
 /* CLIENT QUORUM: what one connection asks of its quorum, instead of the node's options. */
 #include "node/worker/connection/quorum_gate.h"
-#include "node/worker/session/client_commands.h"
+#include "node/worker/request/session.h"
 
 struct wishes {
     int64_t write;

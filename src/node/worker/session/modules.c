@@ -1,5 +1,7 @@
 #include "node/worker/session/modules.h"
 
+#include <string.h>
+
 /* The modules of Redis 8 have the server's version, with two digits for each later part. */
 #define MODULE_VERSION 80400
 #define MODULES_COUNT (sizeof(modules) / sizeof(modules[0]))

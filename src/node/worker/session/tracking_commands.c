@@ -1,6 +1,8 @@
 #include "node/worker/session/tracking_commands.h"
 
 #include "node/worker/pubsub/notices.h"
+#include "node/worker/request/session.h"
+#include "node/worker/slots/applying.h"
 #include "node/worker/tracking/broadcast.h"
 #include "node/worker/tracking/tracking.h"
 
@@ -182,7 +184,11 @@ static void deliver_pending(const struct node *node) {
 
 bool tracking_switch_on(struct connection *connection, const struct tracking_plan *plan) {
     struct node *node = connection->home->node;
+    const bool is_first = node_state(node)->trackers == NULL;
     struct tracker *tracker = tracker_of(connection);
+    if (is_first) {
+        applying_note_listeners(connection->home);
+    }
     tracking_observe(node);
     deliver_pending(node);
     trackers_sweep(node);

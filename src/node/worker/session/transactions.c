@@ -3,96 +3,19 @@
 #include "base/memory.h"
 #include "core/forwarding/info_saves.h"
 #include "node/worker/admission/admission.h"
+#include "node/worker/admission/slot_admission.h"
 #include "node/worker/connection/batch_memory.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/pubsub/returned_messages.h"
-#include "node/worker/running/blocking.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/request/session.h"
 #include "node/worker/running/dispatch.h"
 #include "node/worker/state/cluster.h"
 
 /* A reply with many blocks is checked at least once in so many commands. */
 #define COMMANDS_PER_CHECK 32
 
-/* ---- what EXEC needs ---- */
-
-struct needs transaction_needs(const struct worker *worker, const struct connection *connection) {
-    struct needs needs =
-        connection->transaction != NULL ? connection->transaction->needs : (struct needs){0};
-    if (LIKELY(!needs.lacks_script_flags)) {
-        return needs;
-    }
-    for (struct request_walk walk = databases_walk_queue(connection); request_walk_next(&walk);) {
-        if (walk.command->command->command->find_flags != NULL) {
-            needs_add_flags(&needs, walk.command, queued_command_flags(worker, walk.command));
-        }
-    }
-    needs.lacks_script_flags = false;
-    return needs;
-}
-
-unsigned transaction_flags(const struct worker *worker, const struct connection *connection) {
-    const struct needs needs = transaction_needs(worker, connection);
-    return needs_flags(&needs);
-}
-
-bool transaction_watches(const struct connection *connection) {
-    return connection->transaction != NULL && connection->transaction->watched_count > 0;
-}
-
 /* ---- watched keys ---- */
-
-struct unwatch {
-    struct post post;
-    uint32_t database;
-    struct span key; /* owned */
-};
-
-static void key_free(struct span key) {
-    memory_free((void *)(uintptr_t)key.bytes);
-}
-
-static void unwatch_run(struct worker *worker, struct post *post) {
-    struct unwatch *unwatch = (struct unwatch *)post;
-    watch_drop(&worker_store(worker)->watches, &worker_store(worker)->heap, unwatch->database,
-               unwatch->key);
-    key_free(unwatch->key);
-    memory_free(unwatch);
-}
-
-void transaction_forget_watched(struct worker *worker, struct transaction *transaction) {
-    struct node *node = worker->node;
-    for (uint32_t i = 0; i < transaction->watched_count; i++) {
-        struct watched_key *watched = &transaction->watched[i];
-        struct worker *owner = node->workers[node->keyspace->owners[watched->slot]];
-        if (worker_has_slot(worker, watched->slot)) {
-            watch_drop(&worker_store(owner)->watches, &worker_store(owner)->heap, watched->database,
-                       watched->key);
-            continue;
-        }
-        struct unwatch *unwatch = memory_alloc_zeroed(sizeof(*unwatch));
-        unwatch->post.run = unwatch_run;
-        unwatch->database = watched->database;
-        unwatch->key = watched->key;
-        watched->key = span_of(NULL, 0);
-        worker_post_to_store(owner, &unwatch->post);
-    }
-    transaction_unwatch(transaction);
-}
-
-void transaction_drop(struct worker *worker, struct connection *connection) {
-    blocking_drop_plan(connection);
-    transaction_forget_watched(worker, connection->transaction);
-    transaction_free(connection->transaction);
-    memory_free(connection->transaction);
-    connection->transaction = NULL;
-}
-
-struct transaction *transaction_of(struct connection *connection) {
-    if (connection->transaction == NULL) {
-        connection->transaction = memory_alloc(sizeof(struct transaction));
-        transaction_init(connection->transaction);
-    }
-    return connection->transaction;
-}
 
 /* A key changed since WATCH, or its time has come since. */
 static bool watch_is_broken(const struct node *node, const struct watched_key *watched,
@@ -156,7 +79,7 @@ static bool admit_queued(struct session *session, const struct queued_command *q
         return false;
     }
     if (!batch_memory_admit(session->worker, queued->command->command)) {
-        admission_reject(session->worker, session->connection, queued->command, BATCH_MEMORY_OOM);
+        refusal_reply(session->worker, session->connection, queued->command, BATCH_MEMORY_OOM);
         return false;
     }
     return true;

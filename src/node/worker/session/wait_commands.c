@@ -3,6 +3,8 @@
 #include "base/memory.h"
 #include "core/cluster/map/map_sites.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/request/session.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/deadlines.h"

@@ -16,8 +16,11 @@
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/slots/compacting.h"
 #include "node/worker/slots/digesting.h"
+#include "node/worker/store/locks.h"
 #include "node/worker/store/notes.h"
 #include "node/worker/tracking/tracking.h"
+
+#include <string.h>
 
 /* Before each frame of a part: position and length. */
 #define FRAME_HEAD_BYTES 16

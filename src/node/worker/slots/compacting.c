@@ -5,9 +5,10 @@
 #include "base/logger.h"
 #include "core/store/compaction/compaction.h"
 #include "core/store/compaction/waste_budget.h"
-#include "node/worker/cold/compressing.h"
+#include "node/worker/store/locks.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* The pages of freed buffers may be kept this long. The WAL frees its buffers once per second. */
 #define BUFFERS_REST_MS 2000
@@ -141,7 +142,7 @@ void compacting_note_totals(const struct node *node, const struct memory_totals 
         .allocator_waste = totals->slab_waste,
         .cached = totals->cached,
         .dirty = totals->dirty,
-        .is_thrifty = compressing_hidden_bytes(node) > 0,
+        .is_thrifty = node_hidden_bytes(node) > 0,
     };
     const int64_t last_ms = compacting->noted_ms;
     compacting->noted_ms = monotonic_ms();

@@ -2,7 +2,6 @@
 
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
-#include "node/worker/admission/route.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/request/databases.h"
 #include "node/worker/request/script_needs.h"

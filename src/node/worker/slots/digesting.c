@@ -7,6 +7,8 @@
 #include "node/worker/connection/gate.h"
 #include "node/worker/slots/cutting.h"
 
+#include <string.h>
+
 /* A digest that has begun. */
 struct run {
     struct slot_digest *digest;

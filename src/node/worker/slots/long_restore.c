@@ -2,8 +2,10 @@
 
 #include "base/memory.h"
 #include "core/store/slot_memory.h"
-#include "node/worker/admission/admission.h"
-#include "node/worker/slots/key_holds.h"
+#include "node/worker/connection/refusal.h"
+#include "node/worker/request/key_holds.h"
+
+#include <string.h>
 
 struct long_restore {
     struct restoring restoring;
@@ -44,7 +46,7 @@ void long_restore_pause(struct worker *worker, struct long_restore *restore) {
         restore->hold.owner = restore;
         /* Nobody else holds the key, or the first run would have waited. */
         key_holds_add(worker->node, &restore->hold);
-        admission_refresh(worker);
+        refusal_refresh(worker);
     }
     loop_wake(worker->loop);
 }

@@ -12,6 +12,7 @@
 #define TARN_WORKER_LONG_RESTORE_H
 
 #include "core/commands/keyspace/restoring.h"
+#include "node/worker/state/connection.h"
 #include "node/worker/state/worker.h"
 
 /* Whether the request is a RESTORE that may take several ticks. */

@@ -2,9 +2,9 @@
 
 #include "base/io/clock.h"
 #include "base/logger.h"
-#include "node/worker/cold/compressing.h"
-#include "node/worker/cold/spilling.h"
 #include "node/worker/slots/node_capacity.h"
+#include "node/worker/state/shortage.h"
+#include "node/worker/state/worker.h"
 
 #define QUIET_MS 60000
 #define MIB (1024.0 * 1024.0)
@@ -16,9 +16,8 @@
  * storage can absorb that. */
 static bool is_oversized(const struct node *node, int64_t margin_part) {
     return node_is_over_memory_by(node, node->store_options->maxmemory / margin_part) &&
-           !compressing_is_possible(node) &&
-           (node_cold(node) == NULL ||
-            !(spilling_is_possible(node) || spilling_tolerates_excess(node)));
+           !shortage_can_compress(node) &&
+           (node_cold(node) == NULL || !(shortage_can_spill(node) || shortage_is_tolerated(node)));
 }
 
 /* Logs the warning for the node's role and policy, unless its condition was seen recently. */

@@ -6,6 +6,7 @@
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
 #include "node/worker/slots/digesting.h"
+#include "node/worker/state/worker.h"
 
 /* An upper bound for the work of the slot's digest, in bytes. Later steps hash the values on disk.
  * Compressed values are assumed to have the store's mean ratio. */

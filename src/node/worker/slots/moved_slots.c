@@ -8,6 +8,8 @@
 #include "node/worker/slots/removal.h"
 #include "node/worker/state/cluster.h"
 
+#include <string.h>
+
 #define DELETION_SECONDS 5U /* that the deletion of a slot's keys is given */
 #define STANDBY_POLL_MS 50
 #define AT_ONCE_MS 1 /* a time that has always passed */

@@ -2,7 +2,7 @@
 
 #include "core/store/cold/cold_space.h"
 #include "node/worker/cold/cold_status.h"
-#include "node/worker/cold/compressing.h"
+#include "node/worker/state/node.h"
 
 struct capacity_options node_capacity_options(const struct store_options *options) {
     const enum maxmemory_policy policy = options->maxmemory_policy;
@@ -22,7 +22,7 @@ struct capacity_usage node_capacity_usage(const struct node *node) {
         space != NULL && cold_space_room(space) != COLD_NO_ROOM ? cold_space_share(space) : 0;
     return (struct capacity_usage){
         .used_bytes = node_counted_memory(node),
-        .saved_bytes = compressing_hidden_bytes(node),
+        .saved_bytes = node_hidden_bytes(node),
         .cold_bytes = cold_bytes,
         .cold_free_bytes = share > cold_bytes ? share - cold_bytes : 0,
         .has_evicted = atomic_load_explicit(&node->counters.has_evicted, memory_order_relaxed),

@@ -1,7 +1,6 @@
 #include "node/worker/slots/removal.h"
 
 #include "base/memory.h"
-#include "core/cluster/map/map_moves.h"
 #include "core/commands/stream/stream.h"
 #include "core/store/adaptive/adaptive.h"
 #include "core/store/adaptive/rebase.h"
@@ -14,11 +13,14 @@
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/connection/overflow.h"
-#include "node/worker/slots/key_holds.h"
+#include "node/worker/request/key_holds.h"
 #include "node/worker/slots/memory_warning.h"
 #include "node/worker/slots/replica_expiry.h"
 #include "node/worker/slots/victim_store.h"
-#include "node/worker/state/cluster.h"
+#include "node/worker/state/shortage.h"
+#include "node/worker/store/locks.h"
+
+#include <string.h>
 
 #define REFRESHES_PER_CLOCK_TICK 4
 #define TENACITY_MAX 100
@@ -188,23 +190,15 @@ void removal_expire_step(struct worker *worker) {
 
 /* ---- eviction ---- */
 
-/* The commands before may have changed the stores that the worker has locked. */
-bool removal_is_short_by(struct worker *worker, int64_t bytes) {
-    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
-        worker_publish_heap(worker->node->workers[locks_first(left)]);
-    }
-    return node_is_over_memory_by(worker->node, bytes);
-}
-
-/* As removal_is_short_by(), but measures the memory again before it answers true. Otherwise keys
+/* As shortage_exceeds(), but measures the memory again before it answers true. Otherwise keys
  * could be evicted, or a client get an OOM error, for memory that has been freed meanwhile. */
 static bool is_short_of_memory_now(struct worker *worker, int64_t bytes) {
-    if (LIKELY(!removal_is_short_by(worker, bytes))) {
+    if (LIKELY(!shortage_exceeds(worker, bytes))) {
         return false;
     }
     worker_publish_memory(worker);
     node_refresh_memory(worker->node);
-    return removal_is_short_by(worker, bytes);
+    return shortage_exceeds(worker, bytes);
 }
 
 bool removal_has_room_for(struct worker *worker, size_t size_bytes) {
@@ -297,14 +291,6 @@ static uint64_t tick_evictions_max(const struct store_options *options) {
     return most > TICK_EVICTIONS_MAX ? most : TICK_EVICTIONS_MAX;
 }
 
-/* Whether no key may be evicted: values can be compressed or go to disk, or the excess is only
- * clients' buffers. */
-static bool spares_keys(const struct node *node) {
-    return compressing_is_possible(node) ||
-           (node_cold(node) != NULL &&
-            (spilling_is_possible(node) || spilling_tolerates_excess(node)));
-}
-
 /* The goal and the budget of a series of evictions. */
 struct eviction_run {
     int64_t excess_bytes; /* memory may exceed the limit by this much; it can be negative */
@@ -331,7 +317,7 @@ static enum run_outcome evict_some(struct worker *worker, struct worker *owner,
     struct store *store = worker_store(owner);
     const uint32_t stores = worker->node->worker_count;
     const uint64_t tick_max = tick_evictions_max(store->options);
-    while (removal_is_short_by(worker, run->excess_bytes) && !spares_keys(worker->node)) {
+    while (shortage_exceeds(worker, run->excess_bytes) && !shortage_spares_keys(worker->node)) {
         if (worker->work.evictions >= tick_max && !is_urgent(worker, run)) {
             worker->evicts_on = true;
             return RUN_DONE;
@@ -354,7 +340,8 @@ static enum run_outcome evict_some(struct worker *worker, struct worker *owner,
             if (!eviction_is_possible(store)) {
                 return RUN_NO_KEYS;
             }
-        } else if (stores > 1 && eviction_defers(store, &victim, victim_store_best_other(owner))) {
+        } else if (stores > 1 &&
+                   eviction_defers(store, &victim, shortage_best_other_offer(owner))) {
             return RUN_TURN_OVER;
         } else {
             evict_one(worker, store, victim);
@@ -406,60 +393,6 @@ static enum removal_room room_meanwhile(struct worker *worker) {
     return used <= worker->memory_ceiling ? REMOVAL_ROOM : REMOVAL_ROOM_COMES;
 }
 
-/* Whether this node must not evict. A replica's primary evicts for both. Evictions are not logged
- * while data is loading, nor while a cluster node has no link to a primary and may become one, and
- * later log records may build on the key. */
-static bool leaves_eviction(const struct worker *worker) {
-    const struct node *node = worker->node;
-    if (node_has_flag(node, NODE_IS_LOADING)) {
-        return true;
-    }
-    const bool may_lead_again = node->cluster != NULL && node_has_flag(node, NODE_IS_CUT_OFF) &&
-                                !node_has_flag(node, NODE_IS_INCOMPLETE);
-    return node_is_led(node) && (node->options->replica_ignore_maxmemory || may_lead_again);
-}
-
-/* Whether a slot migration, atomic or key by key, is bringing slots to this node. */
-static bool receives_slots(const struct cluster *cluster) {
-    const struct map *map = cluster->map;
-    struct slot_set arriving = {.bits = {0}};
-    map_add_arriving_slots(map, map->nodes[cluster->myself].shard, &arriving);
-    bool receives = !slot_set_is_empty(&arriving);
-    for (uint32_t slot = 0; !receives && slot < SLOTS; slot++) {
-        receives = map->slots[slot].importer == cluster->myself;
-    }
-    return receives;
-}
-
-/* Whether this cluster node follows no primary, but the topology gives it no slots to write to. A
- * removed replica is in that state while it still has its copy. Evictions would make room for no
- * write, so the keys stay. The check is slow only on such a node. */
-static bool lacks_slots(const struct node *node) {
-    const struct cluster *cluster = node->cluster;
-    if (cluster == NULL || cluster->map == NULL || node_is_led(node)) {
-        return false;
-    }
-    const struct map *map = cluster->map;
-    return !cluster->is_primary ||
-           (map->shards[map->nodes[cluster->myself].shard].slots == 0 && !receives_slots(cluster));
-}
-
-/* Whether any store may have something to evict. */
-static bool has_offer(const struct worker *worker) {
-    return atomic_load(&worker->eviction_best) != EVICTION_OFFER_NONE ||
-           victim_store_best_other(worker) != EVICTION_OFFER_NONE;
-}
-
-enum removal_means removal_means_of(const struct worker *worker) {
-    const struct node *node = worker->node;
-    if (spares_keys(node)) {
-        return REMOVAL_BY_SHRINKING;
-    }
-    const bool may_evict =
-        has_offer(worker) && !worker->is_paused && !leaves_eviction(worker) && !lacks_slots(node);
-    return may_evict ? REMOVAL_BY_EVICTING : REMOVAL_IMPOSSIBLE;
-}
-
 /* How far memory may exceed the limit while nothing can be evicted. Pinned keys can soon be evicted
  * again, so a cache refuses no write for a short pin. */
 static int64_t slack_for_pins(const struct worker *worker) {
@@ -492,11 +425,11 @@ __attribute__((noinline)) static enum removal_room relieve_shortage(struct worke
             return room;
         }
     }
-    if (worker->is_paused || leaves_eviction(worker)) {
+    if (worker->is_paused || shortage_forbids_eviction(worker)) {
         return REMOVAL_ROOM;
     }
     /* No command is refused for the keys that stay. Without any, maxmemory applies as usual. */
-    if (has_offer(worker) && lacks_slots(worker->node)) {
+    if (shortage_has_offer(worker) && shortage_lacks_slots(worker->node)) {
         return REMOVAL_ROOM;
     }
     /* A write that would have to wait for memory may use all evictions left in this tick. Otherwise
@@ -505,21 +438,20 @@ __attribute__((noinline)) static enum removal_room relieve_shortage(struct worke
     const uint32_t steps = is_held ? UINT32_MAX : evictions_max(options);
     const enum run_outcome outcome = evict(worker, (struct eviction_run){.steps_left = steps});
     if (outcome == RUN_BUSY) {
-        return removal_is_short_by(worker, slack_of(options)) ? room_meanwhile(worker)
-                                                              : REMOVAL_ROOM;
+        return shortage_exceeds(worker, slack_of(options)) ? room_meanwhile(worker) : REMOVAL_ROOM;
     }
     if (outcome == RUN_DONE) {
         enum removal_room room =
-            removal_is_short_by(worker, 0) ? room_meanwhile(worker) : REMOVAL_ROOM;
+            shortage_exceeds(worker, 0) ? room_meanwhile(worker) : REMOVAL_ROOM;
         worker->evicts_on |= room == REMOVAL_ROOM_COMES;
         return room;
     }
     /* Looks once more: another worker may have freed memory in the meantime. */
-    return removal_is_short_by(worker, slack_for_pins(worker)) ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
+    return shortage_exceeds(worker, slack_for_pins(worker)) ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
 }
 
 enum removal_room removal_make_room(struct worker *worker) {
-    return LIKELY(!removal_is_short_by(worker, 0)) ? REMOVAL_ROOM : relieve_shortage(worker);
+    return LIKELY(!shortage_exceeds(worker, 0)) ? REMOVAL_ROOM : relieve_shortage(worker);
 }
 
 /* Wakes the other workers: their clients may wait for the memory that was freed here. */
@@ -556,14 +488,14 @@ static uint64_t urgent_goal(const struct worker *worker) {
 
 void removal_evict_step(struct worker *worker) {
     const struct store_options *options = worker->node->store_options;
-    if (LIKELY(options->maxmemory == 0) || worker->is_paused || leaves_eviction(worker)) {
+    if (LIKELY(options->maxmemory == 0) || worker->is_paused || shortage_forbids_eviction(worker)) {
         return;
     }
     removal_note_keys(worker);
     bool is_asked = atomic_load_explicit(&worker->is_asked_for_room, memory_order_relaxed);
     int64_t bytes = is_asked ? -slack_of(options) : 0;
-    if (!spares_keys(worker->node) && is_short_of_memory_now(worker, bytes) &&
-        !lacks_slots(worker->node)) {
+    if (!shortage_spares_keys(worker->node) && is_short_of_memory_now(worker, bytes) &&
+        !shortage_lacks_slots(worker->node)) {
         evict(worker, (struct eviction_run){.excess_bytes = bytes,
                                             .steps_left = UINT32_MAX,
                                             .urgent_goal_bytes = urgent_goal(worker)});

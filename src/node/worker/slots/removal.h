@@ -61,17 +61,6 @@ enum removal_room {
  * sets. */
 enum removal_room removal_make_room(struct worker *worker);
 
-enum removal_means {
-    REMOVAL_BY_EVICTING,
-    REMOVAL_BY_SHRINKING, /* compression or tiered storage, which may also tolerate an excess */
-    REMOVAL_IMPOSSIBLE,
-};
-
-/* Returns how the node would free memory now. The caller need not hold the lock of a store. */
-enum removal_means removal_means_of(const struct worker *worker);
-
-/* Whether the node uses more than maxmemory and so many bytes, which may be negative. */
-bool removal_is_short_by(struct worker *worker, int64_t bytes);
 /* Whether so many more bytes fit below maxmemory, which is set. Evicts nothing. */
 bool removal_has_room_for(struct worker *worker, size_t size_bytes);
 

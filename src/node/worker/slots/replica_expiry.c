@@ -3,6 +3,7 @@
 #include "base/random.h"
 #include "core/store/expiry.h"
 #include "core/store/value.h"
+#include "node/worker/state/worker.h"
 
 static struct store *names_new(const struct worker *worker) {
     const struct store *store = worker_store(worker);

@@ -3,9 +3,10 @@
 #include "base/io/clock.h"
 #include "core/cluster/map/map_moves.h"
 #include "core/store/slot_text.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/maintenance.h"
-#include "node/worker/pubsub/pubsub.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/subscriptions.h"
 
 /* ---- the pushes ---- */
 

@@ -24,16 +24,6 @@ struct cluster;
 struct connection;
 struct node;
 
-struct slot_notices {
-    struct slot_set served;       /* slots that clients may still take for this node's */
-    struct slot_set leaving;      /* slots of this node that are about to go to another one */
-    bool is_handing_over;         /* writes are held for a successor */
-    int64_t next_ms;              /* no SMIGRATED before this time, by the monotonic clock */
-    bool is_postponed;            /* something is to be told at that time */
-    struct visit visit;           /* tells it */
-    atomic_int_least64_t told_ms; /* when a client last got SMIGRATED; 0: never */
-};
-
 /* The map has changed: tells the clients. */
 void slot_notices_follow(struct cluster *cluster, const struct node *node);
 /* A hand-over begins or ends: likewise. */

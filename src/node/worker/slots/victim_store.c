@@ -1,6 +1,7 @@
 #include "node/worker/slots/victim_store.h"
 
 #include "core/store/eviction_offer.h"
+#include "node/worker/state/worker.h"
 
 /* A substitute for a busy store may have fewer keys by one part in this many. */
 #define SUBSTITUTE_PARTS 16
@@ -54,13 +55,4 @@ struct worker *victim_store_choose(struct worker *worker) {
     const bool is_busy = owner != NULL && (worker->locks.usable & worker_bit(owner)) == 0 &&
                          atomic_load_explicit(&owner->locks.state, memory_order_relaxed) != 0;
     return is_busy ? substitute(worker, owner) : owner;
-}
-
-uint64_t victim_store_best_other(const struct worker *owner) {
-    uint64_t best = EVICTION_OFFER_NONE;
-    for (uint32_t i = 0; i < owner->node->worker_count; i++) {
-        const uint64_t offer = offer_of(owner->node->workers[i]);
-        best = i != owner->index && offer > best ? offer : best;
-    }
-    return best;
 }

@@ -19,7 +19,4 @@
  * The caller has yet to lock the store. */
 struct worker *victim_store_choose(struct worker *worker);
 
-/* Returns the best offer of all stores except the owner's. */
-uint64_t victim_store_best_other(const struct worker *owner);
-
 #endif

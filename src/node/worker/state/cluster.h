@@ -10,16 +10,11 @@
 #include "base/io/machine_clock.h"
 #include "core/cluster/map/redirect.h"
 #include "core/execute/transaction.h"
-#include "node/worker/admission/pin_waits.h"
-#include "node/worker/admission/route.h"
-#include "node/worker/admission/slot_holds.h"
-#include "node/worker/request/databases.h"
-#include "node/worker/slots/slot_notices.h"
+#include "node/worker/state/cluster_parts.h"
 #include "node/worker/state/worker.h"
 
 struct connectivity;
 struct read_leases;
-struct script_admission;
 struct script_evidence;
 
 struct cluster {
@@ -83,6 +78,14 @@ struct cluster {
     atomic_bool is_drained;
     bool awaits_peers; /* cluster-peers is set, and has not yet led to a cluster with slots */
 };
+
+/* Whether the map lets the anchor's primary add keys to whole databases. */
+static inline bool databases_are_open(const struct cluster *cluster) {
+    const struct map *map = cluster->map;
+    const struct map_slot *anchor = &map->slots[SLOT_ANCHOR];
+    return map->is_anchored ||
+           (anchor->migrating_to == MAP_NOBODY && anchor->importer == MAP_NOBODY);
+}
 
 /* Whether all keys of the database are on the shard that owns SLOT_ANCHOR. */
 static inline bool cluster_keeps_whole(const struct cluster *cluster, uint32_t database) {
@@ -156,63 +159,13 @@ static inline bool cluster_holds_slots(const struct cluster *cluster) {
     return cluster != NULL && UNLIKELY(cluster->holds.strongest != SLOT_HOLD_NONE);
 }
 
-/* Calls `visit` with the slot of each key and shard channel of the command. */
-void cluster_each_slot(const struct queued_command *command,
-                       void (*visit)(void *context, uint16_t slot), void *context);
-
-/* Calls `visit` with each slot whose owner the command needs, if the connection runs it in that
- * database: cluster_owning_slot(). It follows MOVE, COPY and SWAPDB to their other database. A
- * script in a whole database needs SLOT_ANCHOR, also without keys. */
-void cluster_each_owning_slot(const struct connection *connection, uint32_t database,
-                              const struct queued_command *command,
-                              void (*visit)(void *context, uint16_t slot), void *context);
-
-/* For a client that sees one server, and names keys of several shards. */
-#define CLUSTER_CROSSES_SHARDS                                                                     \
-    "CROSSSLOT Keys in request belong to different shards. Give them a common hash tag, or use "   \
-    "an unsharded database"
-
-enum cluster_admission {
-    CLUSTER_SERVED,           /* here, or it has no keys */
-    CLUSTER_REFUSED,          /* the error is appended */
-    CLUSTER_REFUSED_FOR_KEYS, /* the same, and the error tells which keys are here */
-    CLUSTER_HELD, /* ask again: replicas with a read lease do not know yet that its slot moves */
-};
-
-/* The request of a connection, whose arguments fit. If the answer depends on a store that the
- * worker has not locked, it is SERVED, and is asked for again later. On the connection's worker. */
-enum cluster_admission cluster_admit(struct worker *worker, const struct connection *connection,
-                                     const struct request *request, struct buffer *error);
-/* The store (a bit) that MULTI needs to queue the request, or 0. While the slot is on its way, its
- * keys decide whether the client is to go elsewhere. */
-uint64_t cluster_stores_to_queue(const struct worker *worker, const struct connection *connection,
-                                 const struct request *request);
-/* If it may cross slots, EXEC need not name the slot of a watched key. Returns true if
- * another node may have changed the key since: its slot has left this shard, or the key is missing
- * here while its slot is migrating. The worker has locked the key's store. */
-bool cluster_lost_watched_key(const struct worker *worker, const struct connection *connection,
-                              const struct watched_key *watched);
-/* On a replica: true if another node serves writes to the slot. Then the error is appended. */
-bool cluster_moves_script(const struct connection *connection, uint16_t slot, struct buffer *error);
-/* Why a script may not call the command, with these keys, in a cluster; or NULL. Updates the
- * script's slot and footprint. An error that names the command is written to `text`. */
-const char *cluster_refuses_script(struct worker *worker, const struct connection *connection,
-                                   const struct queued_command *command,
-                                   const struct script_admission *script, struct buffer *text);
-
 /* Whether the node is a replica that may read keys only under a lease. */
 bool cluster_reads_under_lease(const struct cluster *cluster);
 /* Answers MOVED to the slot's primary. That is this node itself if it has just been promoted. */
 void cluster_reply_moved(struct connection *connection, uint16_t slot);
 
-/* For a blocked command whose key has gone. If the slot is being moved to another node, appends the
- * ASK error that sends the client there, and answers true. */
-bool cluster_sends_after_key(const struct cluster *cluster, bool is_tls, uint16_t slot,
-                             struct buffer *error);
-
-/* The map or its state is another one: blocked commands that wait for a key of a slot that is not
- * served here any more are answered so. A slot that is on its way keeps them until it has another
- * owner, unless they name other slots, too. Under a stop of all workers. */
-void cluster_redirect_blocked(const struct cluster *cluster, const struct node *node);
+/* Returns W, as the options say or the cluster has promised. A released stand-in has no data, so
+ * its W is 1. */
+uint32_t node_write_quorum(const struct node *node);
 
 #endif

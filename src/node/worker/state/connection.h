@@ -14,9 +14,6 @@
  *     has_missed_push, and what nobody else changes: the subscriptions, and a direct client's rate,
  *     user and names. Under a stop of all workers nobody has it, and all of it may be touched.
  *  4. A connection is freed by home only, when it is at home.
- *
- * connection.c holds its life and its watch, connection_input.c reading and parsing,
- * connection_output.c writing, pushes and output limits.
  */
 #ifndef TARN_WORKER_CONNECTION_H
 #define TARN_WORKER_CONNECTION_H
@@ -27,10 +24,9 @@
 #include "base/protocol/parser.h"
 #include "base/protocol/reply.h"
 #include "base/units.h"
+#include "core/commands/long_read/long_read.h"
 #include "core/execute/transaction.h"
-#include "node/worker/admission/write_pacing.h"
-#include "node/worker/connection/waits.h"
-#include "node/worker/running/delays.h"
+#include "node/worker/state/connection_parts.h"
 #include "node/worker/state/remote.h"
 #include "node/worker/state/schedule.h"
 #include "node/worker/state/worker_options.h"
@@ -206,14 +202,6 @@ struct replica_words {
     char own_nonce[33];
 };
 
-/* The state of shared_pushes.h. It belongs to the home worker. */
-struct push_run {
-    struct reply *reply; /* that has the run; NULL: there is none */
-    struct reply_mark begin;
-    size_t end_bytes; /* reply_bytes() after the run's last push */
-    size_t capacity;  /* of the reply before the current push */
-};
-
 struct connection {
     /* What travels: the first cache lines, which a worker that runs its requests touches. */
     struct mailbox_node mail;     /* for travelling */
@@ -336,82 +324,16 @@ struct connection {
     struct client_waits waits;
 };
 
-/* Takes the transport, which may have no socket: then the connection is never watched. */
-struct connection *connection_new(struct worker *home, struct transport *transport, bool is_unix);
-/* At home only. Closes the socket and forgets everything the connection took part in. */
-void connection_free(struct connection *connection);
-/* Closes as soon as it is at home and the stages of the tick are over. Home's thread. */
-void connection_close(struct connection *connection);
-
-/* Ends the connection as a client, but not its socket: as soon as the last reply has been sent,
- * detachment->take() gets the transport. For PSYNC and its like, at home. Must be the client's last
- * request (connection_is_at_last_request()), since input that was read is not passed on. */
-void connection_detach(struct connection *connection, struct detachment *detachment);
-
-/* CLIENT PAUSE holds its next request: until that ends it waits in its home's list of such, and
- * counts as blocked. The later steps of a cross-shard transaction do not count, because they may
- * come from the resolver instead of a client. At home. */
-void connection_suspend(struct connection *connection);
-/* Makes a suspended connection runnable. Does nothing in any other state. */
-void connection_end_suspension(struct connection *connection);
-
-/* Gives back what its input holds; for connection_free(). */
-void connection_input_free(struct connection *connection);
-/* And what of its output was put aside. */
-void connection_pieces_free(struct connection *connection);
-/* What that takes of memory, for connection_memory_bytes(). */
-size_t connection_pieces_memory(const struct connection *connection);
-/* Starts to look for input. */
-void connection_watch(struct connection *connection);
-/* Looks for input again, if that was paused while its requests waited or travelled. */
-void connection_resume_reading(struct connection *connection);
-
-/* Reads what the socket has, within the tick's budget. */
-void connection_read(struct connection *connection);
-/* Fills the request list from the input. True if there is a request to run. */
-bool connection_parse(struct connection *connection);
-/* Appends up to REQUESTS_MAX requests to a list whose requests have not all run. Reads the socket
- * if necessary, while the input is below `input_bytes_max`. `*total_bytes` includes the size of the
- * new requests until the list is cleared. Requests and arguments may move. Call this on the
- * connection's home worker, while none of its requests is running. */
-void connection_extend_requests(struct connection *connection, size_t input_bytes_max,
-                                size_t *total_bytes);
-/* All requests have run: gives back the list, and the input if it is empty. */
-void connection_requests_done(struct connection *connection);
-/* Gives back the unused room of the input, while parsed requests wait for long. At home. */
-void connection_shrink_input(struct connection *connection);
-/* Reads from the socket into the input buffer while parsed requests are still waiting to run.
- * Returns false if no more can be buffered: the buffer holds `bytes_max`, the input has ended or is
- * invalid, or a large argument is being received. With `is_transit`, the buffer of a forwarded
- * client does not count toward maxmemory. Call this on the connection's home worker. */
-bool connection_buffer_input(struct connection *connection, size_t bytes_max, bool is_transit);
-/* Writes what there is, within the tick's budget. */
-void connection_write(struct connection *connection);
-/* The connection has output: queue it for the write stage. At home. */
-void connection_mark_output(struct connection *connection);
-/* False: it is about to be closed, and gets no pushes any more. Where it cannot be told, it gets
- * them. */
-static inline bool connection_takes_pushes(const struct connection *connection) {
-    return !connection->closes &&
-           (connection->is_away || (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) == 0);
-}
-/* The client has chosen its protocol: HELLO. While a command runs, `reply` may have another one,
- * such as that of a script, but pushes are for the client. */
-void connection_set_protocol(struct connection *connection, int protocol);
-/* Where pushes go: the reply, or the deferred one while a command of its own is under way, here or
- * away: they go out behind that command's reply. Call connection_pushed() afterwards. */
-struct reply *connection_push_reply(struct connection *connection);
-void connection_pushed(struct connection *connection);
-/* The command is done, at home: what was deferred follows its reply. */
-void connection_take_deferred(struct connection *connection);
-/* Back home: takes over what was deferred. */
-void connection_arrived(struct connection *connection);
-
 /* Counts a command of the connection, and leaves it in the trail: waits.h. */
 static inline void connection_count_command(struct connection *connection,
                                             const struct command_entry *command) {
     connection->waits.trail.rows[connection->commands++ % WAITS_TRAIL_COMMANDS] =
         (uint16_t)command->number;
+}
+
+/* Returns the memory of the connection's unfinished reply. */
+static inline size_t long_reads_bytes(const struct connection *connection) {
+    return connection->long_read == NULL ? 0 : long_read_bytes(connection->long_read);
 }
 
 /* Bytes that are to be sent. */
@@ -451,6 +373,24 @@ static inline bool connection_in_multi(const struct connection *connection) {
     return connection->transaction != NULL && connection->transaction->is_open;
 }
 
+/* Whether the command is KEYS, the only long read that visits the keys of every store. */
+static inline bool command_is_keys(const struct command_entry *entry) {
+    return entry != NULL && (entry->command->rules & RULE_READS_LONG) != 0 &&
+           (entry->command->flags & COMMAND_GATHERS) != 0;
+}
+
+/* The request's only key is the first one: first_key, first_slot. */
+static inline bool request_has_one_key(const struct request *request) {
+    return request->first_key != 0 && request->command->has_one_key;
+}
+
+/* Whether the request, whose command is known, joins the queue of MULTI instead of running. */
+static inline bool request_is_queued(const struct connection *connection,
+                                     const struct request *request) {
+    return connection_in_multi(connection) &&
+           (request->command->command->rules & RULE_NEVER_QUEUED) == 0;
+}
+
 /* Whether the owner has answered the client's EXEC, and the front is still to run its own part. */
 static inline bool connection_has_exec_answers(const struct connection *connection) {
     return connection->transaction != NULL && connection->transaction->answers != NULL;
@@ -460,16 +400,6 @@ static inline bool connection_has_exec_answers(const struct connection *connecti
 static inline bool connection_has_part(const struct connection *connection) {
     return connection->transaction != NULL && UNLIKELY(connection->transaction->is_part);
 }
-
-/* Whether the connection waits for other clients or nodes, possibly for ever: for BLPOP, WAIT, or
- * the end of CLIENT PAUSE. */
-bool connection_is_kept(const struct connection *connection);
-/* Closes a kept connection whose client has ended its side, even behind requests that wait unread.
- * The wait may be long, and an element that it took would be lost. At home. */
-void connection_close_if_left(struct connection *connection);
-/* Like connection_close_if_left(), for a blocked or suspended connection. Its request is abandoned
- * at once, but the connection stays open for the pending replies of earlier requests. */
-void connection_end_wait_if_left(struct connection *connection);
 
 /* Nothing stands behind the request that runs, nor is it one of a transaction. */
 static inline bool connection_is_at_last_request(const struct connection *connection) {
@@ -482,36 +412,5 @@ static inline bool connection_is_at_last_request(const struct connection *connec
 static inline bool connection_is_silent(const struct connection *connection) {
     return (connection->flags & (CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP)) != 0;
 }
-
-/* The class whose output limits hold. */
-enum client_class connection_class(const struct connection *connection);
-/* Others may have it from here on. */
-void connection_leave(struct connection *connection);
-/* Output from here on is held against the limits before it is written. */
-#define CONNECTION_OUTPUT_CHECK_BYTES ((size_t)16 * 1024)
-/* Has its commands end once their replies are beyond the hard limit of its class. To be called
- * again when the limits or the class have changed. */
-void connection_limit_reply(struct connection *connection);
-/* Closes the connection, with a line in the log, when its output is over a limit. At home. */
-void connection_check_output_limit(struct connection *connection);
-/* Behind a command, on the worker where it ran: an answer beyond the hard limit is the last one,
- * for which home then closes the connection. */
-void connection_end_over_limit(const struct worker *worker, struct connection *connection);
-static inline void connection_check_reply(const struct worker *worker,
-                                          struct connection *connection) {
-    if (UNLIKELY(reply_bytes(&connection->reply) >= CONNECTION_OUTPUT_CHECK_BYTES)) {
-        connection_end_over_limit(worker, connection);
-    }
-}
-/* Closes it, wherever it is, with a line in the log, and counts it as such. Home's thread. */
-void connection_close_over_output(struct connection *connection);
-/* Frees the output of a closing connection before the tick ends, unless a request or a gate may
- * refer to it. A burst of pushes can then reuse the memory. Home's thread. */
-void connection_drop_output(struct connection *connection);
-/* Bytes of memory that the connection takes, buffers included. */
-size_t connection_memory_bytes(const struct connection *connection);
-
-void request_list_clear(struct request_list *list);
-void request_list_free(struct request_list *list);
 
 #endif

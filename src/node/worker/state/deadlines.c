@@ -2,7 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/units.h"
-#include "node/worker/connection/quorum_gate.h"
+#include "node/worker/state/worker.h"
 
 int64_t deadline_us_in(int64_t timeout_ms) {
     int64_t timeout_us = 0;
@@ -35,10 +35,8 @@ void deadlines_add(struct worker *worker, int64_t due_us) {
     }
 }
 
-void deadlines_step(struct worker *worker) {
-    if (UNLIKELY(worker->deadline_is_over)) {
-        worker->deadline_is_over = false;
-        deadlines_add(worker, worker->gated_due_us);
-        deadlines_add(worker, quorum_gate_next_due_us(worker));
-    }
+bool deadlines_end_tick(struct worker *worker) {
+    const bool was_over = worker->deadline_is_over;
+    worker->deadline_is_over = false;
+    return was_over;
 }

@@ -5,6 +5,7 @@
 #ifndef TARN_WORKER_DEADLINES_H
 #define TARN_WORKER_DEADLINES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct worker;
@@ -17,7 +18,9 @@ struct worker;
 int64_t deadline_us_in(int64_t timeout_ms);
 /* Something waits until then, or not at all with DEADLINE_NEVER. */
 void deadlines_add(struct worker *worker, int64_t due_us);
-/* At the end of each tick: what was due has been dealt with. */
-void deadlines_step(struct worker *worker);
+
+/* Returns whether the timer has fired before this tick. Later deadlines must then be added
+ * again. */
+bool deadlines_end_tick(struct worker *worker);
 
 #endif

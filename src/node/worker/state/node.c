@@ -4,10 +4,7 @@
 #include "base/io/clock.h"
 #include "base/io/files.h"
 #include "base/io/memory_disk.h"
-#include "base/memory.h"
-#include "core/store/cold/cold_space.h"
-#include "node/worker/connection/transit.h"
-#include "node/worker/slots/compacting.h"
+#include "core/store/compression/compression.h"
 #include "node/worker/state/worker.h"
 
 #include <errno.h>
@@ -92,26 +89,7 @@ uint64_t node_log_memory_all(const struct node *node) {
                : bytes + memory_disk_bytes(node_state(node)->log_memory);
 }
 
-/* Memory that workers allocate and that is not data: for images, for the log, for reads of cold
- * values, and for the key samples of eviction. The server's other threads have an arena of their
- * own, which memory_totals_read() tells apart.
- *
- * The sum includes paged blocks (base/paging.h), which the allocator does not count. Until such a
- * block is written, too little of the clients' buffers counts toward maxmemory. Data always counts
- * in full. */
-static uint64_t own_bytes_of_workers(const struct node *node) {
-    uint64_t sample_bytes = 0;
-    for (uint32_t i = 0; i < node->keyspace->store_count; i++) {
-        sample_bytes += atomic_load(&node->keyspace->stores[i]->sample_bytes);
-    }
-    return sample_bytes +
-           atomic_load_explicit(&node->counters.cutting_bytes, memory_order_relaxed) +
-           atomic_load_explicit(&node->counters.former_log_bytes, memory_order_relaxed) +
-           (node_cold(node) == NULL ? 0 : cold_figure(&node_cold(node)->figures.batch_bytes)) +
-           node_log_memory_all(node);
-}
-
-static int64_t thread_bytes(const struct node *node) {
+int64_t node_thread_bytes(const struct node *node) {
     int64_t bytes = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         bytes += atomic_load_explicit(&node->workers[i]->thread_bytes, memory_order_relaxed);
@@ -120,57 +98,7 @@ static int64_t thread_bytes(const struct node *node) {
 }
 
 int64_t node_unmeasured_bytes(const struct node *node) {
-    return thread_bytes(node) - atomic_load(&node->counters.memory_measured_thread);
-}
-
-/* Returns how much of the measured memory counts toward maxmemory. Growth since the last
- * measurement is left out as far as memory in transit can explain it. */
-static uint64_t without_transit(const struct node *node, uint64_t measured, uint64_t bound_before) {
-    const uint64_t bound_after = transit_bound(node);
-    const uint64_t bound = bound_before > bound_after ? bound_before : bound_after;
-    const uint64_t last = atomic_load(&node->counters.memory_counted_bytes);
-    const uint64_t growth = measured > last ? measured - last : 0;
-    return measured - (growth < bound ? growth : bound);
-}
-
-/* With the mutex. Other threads free images and log buffers meanwhile. What the allocator has still
- * counted must not seem to be data: that would evict keys. So the server's own bytes are read
- * before and after the allocator's figures, and the higher number is left out. Chunks of an image
- * can be both allocated and freed between these two readings, so they are added to the second. */
-static void measure_memory(struct node *node) {
-    ASSERT_HELD(&node->memory_mutex);
-    int64_t begin_us = clock_monotonic_us();
-    int64_t thread = thread_bytes(node);
-    uint64_t held = node_heap_held_bytes(node);
-    uint64_t transit_before = transit_bound(node);
-    uint64_t freed_before = atomic_load(&node->counters.cutting_freed_bytes);
-    uint64_t own_before = own_bytes_of_workers(node);
-    struct memory_totals totals;
-    memory_totals_read(&totals);
-    uint64_t own_after = own_bytes_of_workers(node);
-    own_after += atomic_load(&node->counters.cutting_freed_bytes) - freed_before;
-    uint64_t own = totals.own + (own_before > own_after ? own_before : own_after);
-    uint64_t other = totals.allocated > held ? totals.allocated - held : 0;
-    atomic_store_explicit(&node->counters.memory_other_bytes, other, memory_order_relaxed);
-    uint64_t measured = other > own ? other - own : 0;
-    uint64_t counted = without_transit(node, measured, transit_before);
-    atomic_store_explicit(&node->counters.memory_counted_bytes, counted, memory_order_relaxed);
-    atomic_store_explicit(&node->counters.memory_transit_bytes, measured - counted,
-                          memory_order_relaxed);
-    compacting_note_totals(node, &totals);
-    /* Last, since these two make others believe the figures. */
-    atomic_store_explicit(&node->counters.memory_measured_thread, thread, memory_order_release);
-    atomic_store_explicit(&node->counters.memory_measured_us, begin_us, memory_order_release);
-}
-
-void node_measure_memory(struct node *node) {
-    int64_t now_us = clock_monotonic_us();
-    mutex_lock(&node->memory_mutex);
-    /* Nothing to do if another worker has measured while this one waited for the mutex. */
-    if (atomic_load_explicit(&node->counters.memory_measured_us, memory_order_relaxed) <= now_us) {
-        measure_memory(node);
-    }
-    mutex_unlock(&node->memory_mutex);
+    return node_thread_bytes(node) - atomic_load(&node->counters.memory_measured_thread);
 }
 
 void node_refresh_memory(struct node *node) {
@@ -180,7 +108,20 @@ void node_refresh_memory(struct node *node) {
         atomic_load_explicit(&node->counters.memory_measured_thread, memory_order_acquire);
     if (node->measure_memory != NULL &&
         (clock_monotonic_us() - measured_us >= NODE_MEMORY_KEPT_US ||
-         measured - thread_bytes(node) >= NODE_MEMORY_FREED_BYTES)) {
+         measured - node_thread_bytes(node) >= NODE_MEMORY_FREED_BYTES)) {
         node->measure_memory(node);
     }
+}
+
+uint64_t node_hidden_bytes(const struct node *node) {
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; node_compresses(node) && i < node->worker_count; i++) {
+        bytes += atomic_load(&node->keyspace->stores[i]->compression->hidden_bytes);
+    }
+    return bytes;
+}
+
+bool node_constants_are_unchanged(const struct node *node) {
+    return atomic_load_explicit(&node->stop.started_workers, memory_order_relaxed) == 0 ||
+           node->constants_checksum == node_constants_checksum(node);
 }

@@ -17,19 +17,19 @@
 #include "base/assertion.h"
 #include "base/io/background.h"
 #include "base/io/mutex.h"
+#include "core/access/permit.h"
 #include "core/access/users.h"
 #include "core/commands/command.h"
 #include "core/oplog/oplog.h"
 #include "core/replication/quorum.h"
 #include "core/store/keyspace.h"
-#include "node/worker/connection/denial_log.h"
-#include "node/worker/connection/slow_log.h"
 #include "node/worker/state/client_links.h"
 #include "node/worker/state/features.h"
+#include "node/worker/state/lock_state.h"
+#include "node/worker/state/remote.h"
 #include "node/worker/state/stop.h"
 #include "node/worker/state/worker_options.h"
 #include "node/worker/state/write_token.h"
-#include "node/worker/store/locks.h"
 
 #include <stdatomic.h>
 
@@ -152,7 +152,7 @@ struct node_state {
 };
 
 /* Rule 3: any thread may set a flag. From its next tick on, each worker then takes the slow path of
- * admission: admission_refresh() needs no change for a new flag. */
+ * admission: refusal_refresh() needs no change for a new flag. */
 enum node_flag {
     NODE_IS_LOADING = 1 << 0,       /* the data is not whole yet: LOADING */
     NODE_REFUSES_WRITES = 1 << 1,   /* the last snapshot failed: MISCONF */
@@ -172,6 +172,27 @@ enum node_flag {
      NODE_DISK_IS_FULL | NODE_SNAPSHOT_HAS_FAILED | NODE_DATA_EXCEEDS_DISK)
 
 #define NODE_LARGE_KINDS 61
+
+/* The state of connection/denial_log.h. */
+struct denial_log {
+    struct mutex mutex;
+    struct list entries; /* newest first */
+    int64_t count;
+    int64_t next_id;
+    atomic_uint_least64_t totals[DENIAL_REASONS];
+};
+
+enum slow_kind { SLOW_DURATION, SLOW_LARGE_REQUEST, SLOW_LARGE_REPLY, SLOW_KINDS };
+
+/* The state of connection/slow_log.h. */
+struct slow_log {
+    struct mutex mutex;
+    struct slow_list {
+        struct list entries; /* newest first */
+        int64_t count;
+        int64_t next_id;
+    } lists[SLOW_KINDS];
+};
 
 /* The state of connection/large_replies.h. */
 struct large_replies {
@@ -339,7 +360,7 @@ struct node {
     struct stop stop;
     struct write_token write_token;
     struct quorum quorum; /* what the replicas hold of the log; wakes those whose replies wait */
-    atomic_bool log_is_awaited; /* gate_tell_reader() is to call log_grew */
+    atomic_bool log_is_awaited; /* progress_tell_reader() is to call log_grew */
     struct mutex memory_mutex;  /* taken by the worker that measures */
 
     /* ---- Rule 6: for the thread that has locked the slot's store. node_slot() ---- */
@@ -422,6 +443,12 @@ static inline bool node_is_read_only(const struct node *node) {
     return node_is_led(node) && node->options->replica_read_only;
 }
 
+/* A replica that must not answer with data that may be old: ADMISSION_CUT_OFF. */
+static inline bool node_is_cut_off(const struct node *node) {
+    return node_is_led(node) && !node->options->replica_serve_stale_data &&
+           node_has_flag(node, NODE_IS_CUT_OFF);
+}
+
 /* Whether the node tells clients that it is a replica. A primary in CLUSTER FOLLOW does not. */
 static inline bool node_shows_as_replica(const struct node *node) {
     return node->cluster == NULL ? node_is_led(node) : node_state(node)->is_replica;
@@ -475,13 +502,20 @@ static inline bool node_is_over_memory(const struct node *node) {
 uint64_t node_log_memory(const struct node *node);
 /* The same, and the log itself if it is a log in memory. */
 uint64_t node_log_memory_all(const struct node *node);
-/* Measures what is in use beside the stores' heaps. For node->measure_memory. */
-void node_measure_memory(struct node *node);
 /* Has it measured unless the last figure is still good. Before a decision against a client or a
  * key, which a figure of the past must not cause. */
 void node_refresh_memory(struct node *node);
 /* Returns the workers' net allocations since the last measurement, as far as they have published
  * them. Any thread. */
 int64_t node_unmeasured_bytes(const struct node *node);
+
+/* Returns by how much the data is larger in a snapshot than in memory. Any node, and any thread. */
+uint64_t node_hidden_bytes(const struct node *node);
+
+/* Returns the net allocations of all workers, as far as they have published them. Any thread. */
+int64_t node_thread_bytes(const struct node *node);
+
+/* Whether the fields of rule 1 are as they were when the workers started. For assertions. */
+bool node_constants_are_unchanged(const struct node *node);
 
 #endif

@@ -2,9 +2,11 @@
 
 #include "base/compare.h"
 #include "base/memory.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/worker.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 void parking_init(struct parking *parking) {
     for (enum hold hold = 0; hold < HOLDS; hold++) {

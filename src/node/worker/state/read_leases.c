@@ -2,7 +2,9 @@
 
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
-#include "node/worker/connection/quorum_gate.h"
+#include "node/worker/state/progress.h"
+
+#include <string.h>
 
 _Static_assert(MAP_ID_BYTES == MESSAGE_NODE_ID_BYTES, "names of nodes are alike");
 
@@ -50,7 +52,7 @@ static void show_limits(struct read_leases *leases, uint64_t now_ms) {
         atomic_store(&leases->has_granted, true);
     }
     if (has_changed && read_leases_are_used(leases->node)) {
-        quorum_gate_progress(leases->node);
+        progress_of_quorum(leases->node);
     }
 }
 
@@ -65,7 +67,7 @@ static void end_term(struct read_leases *leases) {
 
 /* ---- under a stop ---- */
 
-void read_leases_follow_map(const struct cluster *cluster, bool is_on) {
+bool read_leases_follow_map(const struct cluster *cluster, bool is_on) {
     ASSERT(node_is_stopped(cluster->read_leases->node));
     struct read_leases *leases = cluster->read_leases;
     struct node *node = leases->node;
@@ -80,14 +82,10 @@ void read_leases_follow_map(const struct cluster *cluster, bool is_on) {
     }
     show_limits(leases, now_ms);
     mutex_unlock(&leases->mutex);
-    for (uint32_t i = 0; is_on && !was_on && i < node->worker_count; i++) {
-        if (node->workers[i] != NULL) {
-            worker_configure(node->workers[i]);
-        }
-    }
     if (was_on && node->log_grew != NULL) {
         node->log_grew(node); /* The replicator tells the primary of the map: a move may wait. */
     }
+    return is_on && !was_on;
 }
 
 void read_leases_follow_quorum(const struct node *node) {
@@ -95,7 +93,7 @@ void read_leases_follow_quorum(const struct node *node) {
     struct read_leases *leases = read_leases_of(node);
     if (leases != NULL) {
         lock(leases);
-        leases->quorum = quorum_gate_members(node);
+        leases->quorum = node_write_quorum(node);
         mutex_unlock(&leases->mutex);
     }
 }
@@ -109,7 +107,7 @@ void read_leases_follow_log(const struct node *node) {
     const uint64_t now_ms = lock(leases);
     leases->log = node_state(node)->log;
     leases->log_gates = node_state(node)->log_gates;
-    leases->quorum = quorum_gate_members(node);
+    leases->quorum = node_write_quorum(node);
     lease_grantor_void(&leases->grantor, now_ms);
     show_limits(leases, now_ms);
     mutex_unlock(&leases->mutex);
@@ -234,7 +232,7 @@ bool read_leases_hold(const struct node *node, const unsigned char *primary_id,
         atomic_store(&leases->until_ms, lease_holder_until(holder, applied));
         if (atomic_exchange(&leases->told_watermark, holder->grant.watermark) !=
             holder->grant.watermark) {
-            quorum_gate_progress(leases->node);
+            progress_of_quorum(leases->node);
         }
         asks = atomic_load(&leases->is_on) &&
                lease_holder_ask(holder, leases->grantor.map_index, now_ms);

@@ -49,8 +49,9 @@ static inline struct read_leases *read_leases_of(const struct node *node) {
 
 /* ---- under a stop ---- */
 
-/* Takes over the cluster's map and the option. */
-void read_leases_follow_map(const struct cluster *cluster, bool is_on);
+/* Takes over the cluster's map and the option. Returns true if that has switched the leases on. The
+ * caller must then configure all workers, so that their connections enter the quorum gate. */
+bool read_leases_follow_map(const struct cluster *cluster, bool is_on);
 /* Takes over the quorum. */
 void read_leases_follow_quorum(const struct node *node);
 /* Takes over node_state.log, whose positions may be of another log than before. */

@@ -1,5 +1,6 @@
 #include "node/worker/state/remote.h"
 
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/worker.h"
 
 void remote_operation_begin(struct connection *connection, struct remote_operation *operation,

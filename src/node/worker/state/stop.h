@@ -75,16 +75,6 @@ void stop_visit(struct node *node, void (*run)(void *context), void *context);
  * which may post it again. */
 void stop_post(struct node *node, struct visit *visit);
 
-/* To be called by each worker when it holds nothing that is not appended. Runs the waiting calls as
- * executor, or stands still while another does. Returns false if no stop was wanted. */
-bool stop_serve(struct worker *worker);
-
-/* Makes all other workers stand still in the middle of a request, and waits for that. Only for who
- * has the write token (write_token.h): two workers at once would wait for each other. */
-void stop_take_over(struct worker *worker);
-/* Behind that request: serves those who wait for keys that it changed, appends, and lets the others
- * go on. */
-void stop_give_back(struct worker *worker);
 /* Some worker takes over, or has done so. Any thread. */
 static inline bool stop_is_taken(const struct stop *stop) {
     return atomic_load_explicit(&stop->is_taken, memory_order_acquire);

@@ -1,9 +1,9 @@
 #include "node/worker/state/trackers.h"
 
 #include "base/units.h"
-#include "node/worker/slots/applying.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* ---- the table ---- */
 
@@ -94,7 +94,6 @@ struct tracker *tracker_of(struct connection *connection) {
     struct node *node = connection->home->node;
     if (node_state(node)->trackers == NULL) {
         node_state_writable(node)->trackers = trackers_new();
-        applying_note_listeners(connection->home);
     }
     struct trackers *trackers = node_state(node)->trackers;
     struct tracker *tracker = memory_alloc_zeroed(sizeof(*tracker));

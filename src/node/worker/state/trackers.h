@@ -78,6 +78,14 @@ struct tracker *trackers_find(const struct trackers *trackers, uint64_t id);
 void trackers_each(const struct trackers *trackers, void (*visit)(void *tracker, void *context),
                    void *context);
 
+/* Notes that the node answers reads, so that clients may cache them. Any worker. */
+static inline void freshness_note_reads(const struct node *node) {
+    struct trackers *trackers = node_state(node)->trackers;
+    if (trackers != NULL && !atomic_load(&trackers->may_be_cached)) {
+        atomic_store(&trackers->may_be_cached, true);
+    }
+}
+
 static inline bool tracker_is_on(const struct tracker *tracker) {
     return atomic_load_explicit(&tracker->is_on, memory_order_relaxed);
 }

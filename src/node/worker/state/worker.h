@@ -1,10 +1,5 @@
 /* Worker: one thread, one event loop, and connections. It runs their requests in any store that is
- * free (locks.h), and does the housekeeping of one store, its own. A tick goes through stages, each
- * over the connections that are ready, in the order that schedule.h gives:
- *
- *   mail -> read -> (parse -> look ahead -> execute) in groups -> append -> stop -> write
- *        -> send mail
- *        -> housekeeping
+ * free (locks.h), and does the housekeeping of one store, its own. tick/tick.h runs its thread.
  *
  * Invariants
  *  1. No reply and no connection leaves a worker before the tick's append.
@@ -25,13 +20,12 @@
 #include "core/commands/key_tally.h"
 #include "core/execute/executor.h"
 #include "core/oplog/oplog.h"
-#include "node/worker/admission/pin_waits.h"
 #include "node/worker/state/connection.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/state/lease.h"
 #include "node/worker/state/node.h"
 #include "node/worker/state/parking.h"
-#include "node/worker/store/locks.h"
+#include "node/worker/state/worker_parts.h"
 
 /* Work of one tick: no connection or group is begun beyond these. A command that is itself larger
  * (SORT, a huge MGET) counts as one. */
@@ -58,6 +52,8 @@
 #define GROUP_REQUESTS_MAX 64
 #define SPARE_INPUTS_MAX 64
 #define SPARE_LISTS_MAX 64
+#define HOUSEKEEPING_PERIOD_MS 100
+
 /* One tick in so many is measured. */
 #define TICK_SAMPLE 16
 
@@ -177,7 +173,7 @@ struct worker {
     bool may_expand;            /* the node has had compressed values lately: cold/expansion.h */
     bool may_fetch;             /* the node had cold values at the tick's begin */
     bool log_has_failed;        /* at the tick's begin: nothing new can be appended for now */
-    bool private_may_refuse;    /* admission_may_refuse() */
+    bool private_may_refuse;    /* refusal_is_possible() */
     struct oplog_batch batch;   /* effects that are not appended yet */
     size_t batch_allowed_bytes; /* for batch_memory.h; 0 while the checks are off */
     size_t expanded_bytes; /* by the running script or EXEC, since cold/expansion.c has checked */
@@ -298,14 +294,6 @@ struct worker {
     atomic_uint_least64_t settled_bytes; /* a decaying peak of the memory outside those blocks */
 };
 
-struct worker *worker_new(struct node *node, uint32_t index);
-/* The threads of all workers have ended. Closes the connections of all of them. */
-void worker_free(struct worker *worker);
-/* 0, or an errno. */
-int worker_start(struct worker *worker);
-/* Asks the thread to end and waits for it. */
-void worker_join(struct worker *worker);
-
 /* Runs post->run on that worker's thread. Any thread. */
 void worker_post(struct worker *worker, struct post *post);
 /* The same, while that worker has locked its own store. */
@@ -358,9 +346,6 @@ static inline void worker_run_remote(struct worker *worker, enum remote_stage st
     }
 }
 
-/* One tick; waits for events when there is nothing to do. For the thread, and for tests. */
-void worker_tick(struct worker *worker);
-
 /* No other worker touches anything: they stand still for this one, or there are none. */
 static inline bool worker_is_alone(const struct worker *worker) {
     return worker->is_alone || worker->node->worker_count == 1;
@@ -382,12 +367,6 @@ static inline bool worker_has_no_writes_left(const struct worker *worker) {
     return worker->work.writes >= TICK_WRITES_MAX ||
            worker->work.written_bytes + worker->work.written_block_bytes >= TICK_WRITE_BYTES_MAX;
 }
-
-/* Takes an accepted client in: at home on this worker, whose thread calls it. Returns the
- * client's connection, which has read nothing yet. */
-struct connection *worker_adopt(struct worker *worker, struct transport *transport, bool is_unix);
-/* Closes and frees all connections whose home is this worker. All worker threads have ended. */
-void worker_close_connections(struct worker *worker);
 
 /* Keys whose time has come are hidden, not deleted; but for a command that writes, which runs here
  * if the replica may be written to. */
@@ -431,36 +410,19 @@ void worker_read_clock(struct worker *worker);
 /* Behind a command that took so long, what comes next in the tick sees a later time. */
 #define WORKER_LATE_US 100
 
-/* Takes over what the options say: what is measured, noted and told. Before the worker starts, and
- * for each worker under a stop of all when options have changed. */
-void worker_configure(struct worker *worker);
-/* Of that, only which commands are timed and noted: monitors or HOTKEYS have begun or ended. On the
- * worker's thread, or under a stop of all. Touches no connection: some may be away. */
+/* Sets note_from_us, after the options or the number of monitors have changed. On the worker's
+ * thread, or under a stop. */
 void worker_configure_notes(struct worker *worker);
-/* Calls worker_configure() for each worker. Under a stop. */
-void worker_configure_all(const struct node *node);
 
-/* CLIENT PAUSE is over: what it held goes on. */
-void worker_end_pause(struct worker *worker);
+/* Returns the size of the notices that are on their way to the worker. Any thread. */
+static inline size_t worker_notice_bytes(const struct worker *worker) {
+    return atomic_load(&worker->notices->arriving_bytes);
+}
 
-/* Runs the connection's next request while all other workers stand still, and sends it on
- * its way. */
-void worker_run_stopped(struct worker *worker, struct connection *connection);
-/* Reads, answers and writes, while a script runs long here, or on a worker for which this one
- * stands still: busy.h. */
-void worker_serve_busy(struct worker *worker);
-/* Room for one connection's input of INPUT_BYTES, and back. */
-char *worker_borrow_input(struct worker *worker);
-void worker_return_input(struct worker *worker, char *input);
-struct request_list *worker_borrow_list(struct worker *worker);
-void worker_return_list(struct worker *worker, struct request_list *list);
-
-/* Listening sockets, given to worker 0 before it starts. count of each kind. */
-void worker_listen(struct worker *worker, const int *fds, size_t count, int unix_fd);
-/* Closes the TCP listeners, unix sockets stay: others may be given afterwards. While worker 0
- * stands still. */
-void worker_listen_stop_tcp(struct worker *worker);
-/* Stops accepting and closes the listeners. On worker 0's thread, or before it starts. */
-void worker_listen_stop(struct worker *worker);
+/* Whether the connection must log in before it may run commands. */
+static inline bool login_is_missing(const struct connection *connection) {
+    return (connection->flags & CONNECTION_AUTHENTICATED) == 0 &&
+           users_need_login(&node_state(connection->home->node)->users);
+}
 
 #endif

@@ -4,6 +4,7 @@
 #include "core/replication/quorum.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 /* class, hard limit, soft limit, seconds */
 #define OUTPUT_LIMIT_WORDS 4

@@ -3,11 +3,10 @@
 #include "node/worker/store/locks.h"
 
 #include "base/io/clock.h"
-#include "node/worker/admission/admission.h"
 #include "node/worker/connection/gate.h"
+#include "node/worker/connection/refusal.h"
 #include "node/worker/pubsub/notices.h"
-#include "node/worker/running/serving.h"
-#include "node/worker/slots/key_holds.h"
+#include "node/worker/request/key_holds.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/state/deadlines.h"
 
@@ -28,24 +27,10 @@ static void pause_processor(void) {
 #endif
 }
 
-void locks_begin_thread(struct worker *worker) {
-    atomic_store_explicit(&worker->locks.thread, (uintptr_t)pthread_self(), memory_order_relaxed);
-}
-
-bool locks_is_own_thread(const struct worker *worker) {
-    return atomic_load_explicit(&worker->locks.thread, memory_order_relaxed) ==
-           (uintptr_t)pthread_self();
-}
-
 void locks_begin_tick(struct worker *worker) {
     worker->locks.is_contended = false;
     worker->locks.still_waits = false;
     atomic_store_explicit(&worker->locks.processor, sched_getcpu(), memory_order_relaxed);
-}
-
-bool locks_is_stalled(const struct worker *worker) {
-    int64_t since_ms = atomic_load_explicit(&worker->locks.long_since_ms, memory_order_relaxed);
-    return since_ms != 0 && clock_wall_ms() - since_ms > LOCKS_STALLED_MS;
 }
 
 /* ---- one store ---- */
@@ -69,7 +54,7 @@ static void enter(struct worker *worker, struct worker *owner) {
     }
     worker->may_hold |= store->open_cut != NULL || !list_is_empty(&store->watches.ready);
     if (UNLIKELY(key_holds_any(worker->node))) {
-        admission_refresh(worker); /* The store's last holder may have held a key. */
+        refusal_refresh(worker); /* The store's last holder may have held a key. */
     }
     notices_receive(worker); /* Events of the store's earlier changes come before the next ones. */
 }
@@ -104,23 +89,9 @@ static bool lock(struct worker *worker, struct worker *owner) {
     return true;
 }
 
-/* The worker that has locked the owner's store, or NULL. */
-static struct worker *holder_of(const struct worker *owner) {
-    unsigned state = atomic_load_explicit(&owner->locks.state, memory_order_relaxed);
-    return (state & LOCKS_HOLDER) == 0 ? NULL : owner->node->workers[(state & LOCKS_HOLDER) - 1];
-}
-
-bool locks_is_held(const struct node *node, uint32_t store_index) {
-    if (node_is_stopped(node)) {
-        return true;
-    }
-    const struct worker *holder = holder_of(node->workers[store_index]);
-    return holder != NULL && locks_is_own_thread(holder);
-}
-
 /* Whether a short wait for the owner's store is of no use. */
 static bool is_hopeless(const struct worker *worker, const struct worker *owner) {
-    const struct worker *holder = holder_of(owner);
+    const struct worker *holder = locks_holder_of(owner);
     unsigned state = atomic_load_explicit(&owner->locks.state, memory_order_relaxed);
     return (holder != NULL && locks_is_stalled(holder)) ||
            (owner == worker ? worker->locks.still_waits : (state & LOCKS_RESERVED) != 0);
@@ -130,7 +101,7 @@ static bool is_hopeless(const struct worker *worker, const struct worker *owner)
  * Otherwise the wait ends when this worker is asked itself. */
 static bool spin(struct worker *worker, struct worker *owner, int64_t time_us, bool is_asking) {
     for (int64_t end_us = clock_monotonic_us() + time_us; clock_monotonic_us() <= end_us;) {
-        struct worker *holder = holder_of(owner);
+        struct worker *holder = locks_holder_of(owner);
         if (holder == NULL) {
             if (lock(worker, owner)) {
                 return true;
@@ -205,7 +176,7 @@ void locks_end_reservation(struct worker *worker) {
 bool locks_may_retry(struct worker *worker) {
     bool is_stalled = worker->locks.awaited != 0;
     for (uint64_t left = worker->locks.awaited; is_stalled && left != 0; left &= left - 1) {
-        const struct worker *holder = holder_of(worker->node->workers[locks_first(left)]);
+        const struct worker *holder = locks_holder_of(worker->node->workers[locks_first(left)]);
         is_stalled = holder != NULL && locks_is_stalled(holder);
     }
     if (is_stalled) {
@@ -269,12 +240,12 @@ uint64_t locks_take(struct worker *worker, uint64_t stores) {
 
 bool locks_try(struct worker *worker, uint64_t stores) {
     stores &= ~worker->locks.usable;
-    return lock_each(worker, stores, lock_soon) == 0 && !serving_is_due_in(worker, stores);
+    return lock_each(worker, stores, lock_soon) == 0 && !locks_have_ready_keys(worker, stores);
 }
 
 bool locks_try_at_once(struct worker *worker, uint64_t stores) {
     stores &= ~worker->locks.usable;
-    return lock_each(worker, stores, lock) == 0 && !serving_is_due_in(worker, stores);
+    return lock_each(worker, stores, lock) == 0 && !locks_have_ready_keys(worker, stores);
 }
 
 bool locks_begin_visit(struct worker *worker, struct worker *owner) {

@@ -29,53 +29,16 @@
 #define TARN_WORKER_LOCKS_H
 
 #include "base/units.h"
+#include "node/worker/state/worker.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-struct node;
 struct worker;
-
-/* The state of a lock: the index of the worker that has it plus one, or 0; and one flag. */
-#define LOCKS_HOLDER 0xffU
-#define LOCKS_RESERVED 0x100U
-
-/* A worker's locks. Sets of stores are bits, by the index of their workers. */
-struct locks {
-    uint64_t usable;
-    uint64_t taken;          /* the usable stores that it has locked */
-    bool is_contended;       /* it has asked for a lock in this tick, or was asked */
-    bool has_reserved;       /* its own store */
-    bool still_waits;        /* for its own store: that was busy in this tick */
-    uint64_t awaited;        /* the stores for which requests are parked */
-    uint64_t borrowed;       /* how often it has locked another worker's store */
-    uint64_t busy;           /* how often a store that it needed was locked */
-    atomic_uintptr_t thread; /* the worker's, once it runs: locks_is_held() */
-    _Alignas(CACHE_LINE_BYTES) atomic_bool is_asked; /* another worker waits for one of `taken` */
-    atomic_int processor;                            /* on which its tick began */
-    atomic_int_least64_t long_since_ms; /* when a command began that may take long; 0: none runs */
-
-    /* The lock of the worker's own store, and a field that it guards. */
-    _Alignas(CACHE_LINE_BYTES) atomic_uint state;
-    uint64_t changed; /* a log position behind the store's last change */
-};
-
-/* A command counts as long once it has run for this time. */
-#define LOCKS_STALLED_MS 5
-
-/* The worker's thread begins. */
-void locks_begin_thread(struct worker *worker);
-/* Whether the calling thread is that worker's. For assertions. */
-bool locks_is_own_thread(const struct worker *worker);
-/* Whether the calling thread has locked the store with this index, or holds the stop. For
- * assertions. */
-bool locks_is_held(const struct node *node, uint32_t store_index);
 
 /* At the begin of each tick of a node with several workers. */
 void locks_begin_tick(struct worker *worker);
-/* Whether that worker is in a long command. Any thread. */
-bool locks_is_stalled(const struct worker *worker);
 
 /* Locks these stores for a request, and may release all others for that. Returns 0, or the bit of
  * a store that stayed busy. Then the worker has no lock, and has reserved the store if it is its
@@ -104,6 +67,16 @@ void locks_end_reservation(struct worker *worker);
  * commands have all of `awaited`, and then schedules another tick. */
 bool locks_may_retry(struct worker *worker);
 
+/* Whether a key is ready in one of these stores, which are usable, and has not been served yet. */
+static inline bool locks_have_ready_keys(const struct worker *worker, uint64_t stores) {
+    for (uint64_t left = stores; left != 0; left &= left - 1) {
+        if (!list_is_empty(&worker->node->keyspace->stores[locks_first(left)]->watches.ready)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Whether another worker may be waiting for the worker's locks. */
 static inline bool locks_are_wanted(const struct locks *locks) {
     return locks->taken != 0 &&
@@ -113,10 +86,5 @@ static inline bool locks_are_wanted(const struct locks *locks) {
 /* All other workers stand still between these two calls, so every store is usable. */
 void locks_begin_alone(struct worker *worker);
 void locks_end_alone(struct worker *worker);
-
-/* The index of the first store in a set that is not empty. */
-static inline uint32_t locks_first(uint64_t stores) {
-    return (uint32_t)__builtin_ctzll(stores);
-}
 
 #endif

@@ -4,11 +4,13 @@
 #include "core/execute/secrets.h"
 #include "node/worker/connection/batch_memory.h"
 #include "node/worker/connection/gate.h"
-#include "node/worker/pubsub/monitor.h"
+#include "node/worker/request/session.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/progress.h"
 
 #include <ctype.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* A slower reading of both clocks was interrupted, and cannot be used to compare them. */
 #define CLOCK_READING_MS_MAX 2
@@ -279,7 +281,7 @@ uint64_t notes_append(struct node *node, const struct note *note) {
     const uint64_t end = oplog_append(node_state(node)->log, &batch, OPLOG_NOW);
     oplog_batch_free(&batch);
     buffer_free(&room);
-    gate_progress(node);
+    progress_of_log(node);
     return end;
 }
 
@@ -373,7 +375,7 @@ void notes_pay_padding(const struct worker *worker) {
     note_write_padding(&batch.bytes, 0);
     oplog_append(node_state(node)->log, &batch, OPLOG_NOW);
     oplog_batch_free(&batch);
-    gate_progress(node);
+    progress_of_log(node);
 }
 
 /* Whether new record batches get their timestamps from this node's clock. */

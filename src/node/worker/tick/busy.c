@@ -2,6 +2,9 @@
 
 #include "node/worker/connection/gate.h"
 #include "node/worker/running/mail.h"
+#include "node/worker/state/connection_state.h"
+#include "node/worker/state/worker.h"
+#include "node/worker/tick/tick.h"
 
 static void put_aside(struct worker *worker, struct connection *connection) {
     list_remove(&connection->write_link);

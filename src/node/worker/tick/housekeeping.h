@@ -9,7 +9,6 @@
 
 struct worker;
 
-#define HOUSEKEEPING_PERIOD_MS 100
 /* Connections that one period's sweep looks at, at least; a sweep over all takes a second at
  * most. */
 #define HOUSEKEEPING_SWEEP_MIN 5

@@ -6,8 +6,10 @@
 #include "node/worker/connection/link_candidate.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/overload.h"
+#include "node/worker/tick/connection_life.h"
 
 #include <errno.h>
+#include <string.h>
 
 struct adoption {
     struct post post;

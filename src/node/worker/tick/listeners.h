@@ -8,6 +8,7 @@
 
 #include "base/io/network.h"
 #include "node/worker/connection/budgets.h"
+#include "node/worker/state/connection.h"
 #include "node/worker/state/worker.h"
 
 /* Each address with a plain and a TLS port for each of four uses, and the unix socket. */
@@ -51,6 +52,16 @@ struct listeners {
     struct budgets budgets; /* recomputed whenever a listener becomes readable */
     struct loop_timer retry_timer;
 };
+
+/* Listening sockets, given to worker 0 before it starts. count of each kind. */
+void worker_listen(struct worker *worker, const int *fds, size_t count, int unix_fd);
+
+/* Closes the TCP listeners, unix sockets stay: others may be given afterwards. While worker 0
+ * stands still. */
+void worker_listen_stop_tcp(struct worker *worker);
+
+/* Stops accepting and closes the listeners. On worker 0's thread, or before it starts. */
+void worker_listen_stop(struct worker *worker);
 
 /* Takes TCP sockets whose clients get this face. Otherwise as worker_listen(). */
 void listeners_add_plain(struct worker *worker, struct listener_face face, const int *fds,

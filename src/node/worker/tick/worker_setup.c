@@ -1,10 +1,12 @@
-/* Creates, configures and frees a worker. worker.c runs its thread and its ticks. */
+#include "node/worker/tick/worker_setup.h"
+
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/store/adaptive/rebase.h"
 #include "node/worker/admission/feature_admission.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/fetching.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/hot/hot_keys.h"
@@ -13,29 +15,22 @@
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/running/holds.h"
 #include "node/worker/running/mail.h"
+#include "node/worker/running/parsing.h"
+#include "node/worker/slots/applying.h"
 #include "node/worker/slots/loading.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/slots/replica_expiry.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/deadlines.h"
 #include "node/worker/state/read_leases.h"
 #include "node/worker/state/trackers.h"
 #include "node/worker/state/worker.h"
+#include "node/worker/tick/connection_life.h"
+#include "node/worker/tick/listeners.h"
+
+#include <string.h>
 
 /* ---- options ---- */
-
-void worker_configure_notes(struct worker *worker) {
-    const struct worker_options *options = worker->node->options;
-    int64_t slower_than_us = options->slowlog_log_slower_than;
-    int64_t from_us = slower_than_us >= 0 ? slower_than_us : INT64_MAX;
-    if (options->latency_monitor_threshold > 0 &&
-        options->latency_monitor_threshold < from_us / 1000) {
-        from_us = options->latency_monitor_threshold * 1000;
-    }
-    worker->note_from_us = atomic_load(&worker->node->counters.monitors) != 0 ? 0 : from_us;
-    worker->executor.times_all = options->latency_monitor_threshold > 0 ||
-                                 hot_tracking_is_active(worker->node) ||
-                                 (slower_than_us >= 0 && slower_than_us < EXECUTOR_EXACT_BELOW_US);
-}
 
 void worker_configure(struct worker *worker) {
     ASSERT(node_is_stopped(worker->node));
@@ -43,10 +38,12 @@ void worker_configure(struct worker *worker) {
     worker->executor.tracks_latency = options->latency_tracking;
     hot_keys_configure(worker);
     read_leases_follow_quorum(worker->node);
+    hot_tracking_configure(worker);
     worker_configure_notes(worker);
     rebase_follow_policy(worker->node->keyspace);
     removal_note_keys(worker);
     pubsub_notify_configure(worker);
+    applying_note_listeners(worker);
     LIST_FOR_EACH(link, &worker->connections) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
         connection_limit_reply(connection);
@@ -56,7 +53,9 @@ void worker_configure(struct worker *worker) {
 
 void worker_configure_all(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        worker_configure(node->workers[i]);
+        if (node->workers[i] != NULL) {
+            worker_configure(node->workers[i]);
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 #include "node/worker/tracking/invalidation.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* A flush needs up to this multiple of the collected bytes, for sorting and for the messages. */
 #define FLUSH_COPIES 4

@@ -1,6 +1,5 @@
 #include "node/worker/tracking/freshness.h"
 
-#include "node/worker/admission/admission.h"
 #include "node/worker/state/read_leases.h"
 #include "node/worker/tracking/tracking.h"
 
@@ -23,8 +22,7 @@ static bool has_lost_shard(const struct node *node) {
 static bool may_be_outdated(const struct worker *worker) {
     const struct node *node = worker->node;
     const struct cluster *cluster = node->cluster;
-    if (worker->lacks_lease || admission_is_cut_off(node) ||
-        node_has_flag(node, NODE_IS_INCOMPLETE)) {
+    if (worker->lacks_lease || node_is_cut_off(node) || node_has_flag(node, NODE_IS_INCOMPLETE)) {
         return true;
     }
     if (cluster == NULL || cluster->is_primary) {

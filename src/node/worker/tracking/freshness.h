@@ -18,14 +18,7 @@
 #define TARN_WORKER_FRESHNESS_H
 
 #include "node/worker/state/trackers.h"
-
-/* Notes that the node answers reads, so that clients may cache them. Any worker. */
-static inline void freshness_note_reads(const struct node *node) {
-    struct trackers *trackers = node_state(node)->trackers;
-    if (trackers != NULL && !atomic_load(&trackers->may_be_cached)) {
-        atomic_store(&trackers->may_be_cached, true);
-    }
-}
+#include "node/worker/state/worker.h"
 
 /* The slow half of freshness_check(). */
 bool freshness_check_trackers(struct worker *worker);

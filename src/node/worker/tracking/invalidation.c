@@ -1,9 +1,13 @@
 #include "node/worker/tracking/invalidation.h"
 
 #include "base/headroom.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/pubsub/notices.h"
-#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/state/subscriptions.h"
+#include "node/worker/state/trackers.h"
+
+#include <string.h>
 
 #define NULL_OF_RESP3 "_\r\n"
 /* The available memory is checked whenever a client's buffer passes a multiple of this size. */

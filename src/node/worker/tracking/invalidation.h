@@ -7,6 +7,7 @@
 #ifndef TARN_WORKER_INVALIDATION_H
 #define TARN_WORKER_INVALIDATION_H
 
+#include "base/span.h"
 #include "node/worker/state/trackers.h"
 
 /* Begins the push `flush` of node/forwarding/tunnel_words.h, up to its number. */

@@ -4,11 +4,14 @@
 #include "base/headroom.h"
 #include "base/varint.h"
 #include "core/commands/effect_codec.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/pubsub/notices.h"
-#include "node/worker/slots/removal.h"
+#include "node/worker/state/shortage.h"
 #include "node/worker/tracking/broadcast.h"
 #include "node/worker/tracking/invalidation.h"
+
+#include <string.h>
 
 /* Ids of closed connections stay in a key until it changes. A key that has so many readers more
  * than twice the open trackers is invalidated, which clears them out. */
@@ -309,7 +312,7 @@ void tracking_send_postponed(struct worker *worker, struct tracked_wait *wait) {
  * store's housekeeping goes on with the rest. */
 static void shed_keys(struct worker *worker, struct store *store) {
     const struct node *node = worker->node;
-    const bool evicts = removal_means_of(worker) == REMOVAL_BY_EVICTING;
+    const bool evicts = shortage_means_of(worker) == REMOVAL_BY_EVICTING;
     for (int i = 0; i < TICK_TRACKED_KEYS_MAX; i++) {
         publish_sizes(node, store);
         struct tracked_key *key = tracked_keys_take_lost(store);

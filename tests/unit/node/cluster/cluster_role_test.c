@@ -8,6 +8,7 @@
 #include "node/snapshot/replication.h"
 #include "node/snapshot/write_pause.h"
 #include "node/worker/state/read_leases.h"
+#include "node/worker/tick/tick.h"
 #include "tests/unit/core/cluster/map/maps.h"
 #include "tests/unit/node/worker/workers.h"
 

@@ -15,6 +15,7 @@
 #include "node/snapshot/saving_parts.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/state/progress.h"
 #include "tests/unit/node/worker/workers.h"
 
 #define WORKERS 2
@@ -38,7 +39,7 @@ static struct bench *bench_new(void) {
         .disk = &bench->disk,
         .history = history_fork(&none),
         .segment_bytes = 1024 * 1024,
-        .progress = gate_progress,
+        .progress = progress_of_log,
         .context = node,
         .is_stepwise = true,
     };

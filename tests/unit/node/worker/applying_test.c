@@ -5,6 +5,8 @@
 #include "core/oplog/segment.h"
 #include "core/store/image/cut.h"
 #include "core/store/value.h"
+#include "node/worker/state/node.h"
+#include "node/worker/tick/tick.h"
 #include "tests/unit/node/worker/workers.h"
 
 #include <poll.h>

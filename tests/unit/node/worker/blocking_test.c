@@ -1,5 +1,10 @@
 #include "node/worker/running/blocking.h"
 
+#include "node/worker/connection/client_info.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/state/worker.h"
+#include "node/worker/tick/tick.h"
 #include "tests/unit/node/worker/logged.h"
 
 static void settle(const struct logged *logged) {

@@ -1,6 +1,9 @@
 #include "node/worker/connection/client_eviction.h"
 
 #include "base/headroom.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/state/subscriptions.h"
 #include "tests/unit/node/worker/workers.h"
 
 /* The lowest limit that the server enforces. */

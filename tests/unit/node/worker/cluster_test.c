@@ -10,6 +10,11 @@
 #include "tests/unit/node/worker/queue_commands.h"
 
 #define WORKERS_OWN_COMMANDS queue_commands
+#include "node/worker/connection/quorum_gate.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/state/connection_state.h"
+#include "node/worker/store/recording.h"
+#include "node/worker/tick/worker_setup.h"
 #include "tests/unit/node/worker/logged.h"
 
 /* "{a}" is in slot 15495, "{b}" in 3300. */
@@ -250,7 +255,7 @@ static void show_successor(char myself) {
     struct map_change succeed = maps_change(MAP_SUCCEED, 'c');
     succeed.epoch = maps_epoch('a');
     change(succeed, myself);
-    cluster_redirect_blocked(&cluster, &workers->node);
+    blocking_redirect_all(&workers->node);
     workers_settle(workers);
 }
 
@@ -319,6 +324,7 @@ static void begin_leased(uint32_t count) {
     quorum_set_primary(&workers->node.quorum, false);
     cluster.read_leases = read_leases_new(&workers->node, &cluster.clock);
     read_leases_follow_map(&cluster, true);
+    worker_configure_all(&workers->node);
     atomic_store(&cluster.read_leases->until_ms, UINT64_MAX);
     raise_watermark();
 }
@@ -355,8 +361,10 @@ START_TEST(a_woken_read_waits_for_the_watermark) {
     for (int way = 0; way < 3; way++) {
         begin_leased(way == 1 ? 3 : 1);
         read_leases_follow_map(&cluster, way != 2);
+        worker_configure_all(&workers->node);
         struct peer reader = peer_saying(CONNECTION_READONLY, "FOLLOW {a} 0\r\n");
         read_leases_follow_map(&cluster, true);
+        worker_configure_all(&workers->node);
         const int64_t since_us = clock_monotonic_us();
         apply_write();
         expect_held_until_watermark(&reader, "$2\r\n1,\r\n", since_us);
@@ -400,7 +408,7 @@ START_TEST(a_held_read_is_redirected_when_its_watermark_cannot_come) {
         if (way == 0) {
             read_leases_drop(&workers->node);
         } else {
-            gate_configure(workers_at(workers, 0));
+            recording_configure(workers_at(workers, 0));
         }
         workers_settle(workers);
         peer_expect(&reader, MOVED_TO_A "+PONG\r\n");

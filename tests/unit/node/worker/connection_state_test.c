@@ -5,6 +5,8 @@
 #include "tests/unit/node/worker/queue_commands.h"
 
 #define WORKERS_OWN_COMMANDS queue_commands
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/state/worker.h"
 #include "tests/unit/node/worker/logged.h"
 
 #include <signal.h>

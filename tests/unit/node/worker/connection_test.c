@@ -1,5 +1,8 @@
 #include "node/worker/state/connection.h"
 
+#include "node/worker/connection/client_info.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/state/worker.h"
 #include "tests/unit/node/worker/workers.h"
 #include "tests/unit/shortage.h"
 

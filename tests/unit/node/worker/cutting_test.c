@@ -1,5 +1,7 @@
 #include "node/worker/slots/cutting.h"
 
+#include "node/worker/connection/waits.h"
+#include "node/worker/tick/tick.h"
 #include "tests/unit/node/worker/logged.h"
 
 #define KEYS 2400

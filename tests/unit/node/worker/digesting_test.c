@@ -4,6 +4,8 @@
 #include "core/oplog/reader.h"
 #include "core/store/image/digest.h"
 #include "core/store/image/digest_keys.h"
+#include "node/worker/state/worker.h"
+#include "node/worker/tick/tick.h"
 #include "tests/unit/node/worker/logged.h"
 
 #define SEED 99

@@ -5,6 +5,10 @@
 #include "core/oplog/reader.h"
 
 #define WORKERS_OWN_COMMANDS generic_commands
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/state/worker.h"
+#include "node/worker/tick/tick.h"
 #include "tests/unit/node/worker/logged.h"
 
 static void settle(const struct logged *logged) {

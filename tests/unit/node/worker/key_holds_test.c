@@ -1,4 +1,4 @@
-#include "node/worker/slots/key_holds.h"
+#include "node/worker/request/key_holds.h"
 
 #include "node/worker/state/cluster.h"
 

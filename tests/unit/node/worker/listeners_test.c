@@ -4,6 +4,7 @@
 #include "core/commands/keyspace/generic.h"
 
 #define WORKERS_OWN_COMMANDS generic_commands, hyperloglog_commands
+#include "node/worker/state/worker.h"
 #include "tests/unit/node/worker/workers.h"
 
 #include <stdlib.h>

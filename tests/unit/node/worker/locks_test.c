@@ -17,6 +17,10 @@ static const struct command own_commands[] = {
     {0},
 };
 #define WORKERS_OWN_COMMANDS generic_commands, own_commands
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/waits.h"
+#include "node/worker/tick/tick.h"
+#include "node/worker/tick/worker_setup.h"
 #include "tests/unit/node/worker/logged.h"
 
 #define WORKERS 3

@@ -7,6 +7,9 @@
 #define TARN_TESTS_UNIT_WORKER_LOGGED_H
 
 #include "node/worker/connection/gate.h"
+#include "node/worker/state/node.h"
+#include "node/worker/state/progress.h"
+#include "node/worker/store/recording.h"
 #include "tests/simulation/disk.h"
 #include "tests/unit/node/worker/workers.h"
 
@@ -25,7 +28,7 @@ static inline void logged_attach(struct logged *logged, struct oplog *oplog, boo
     node_state_writable(node)->log = oplog;
     node_state_writable(node)->log_gates = gates;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        gate_configure(node->workers[i]);
+        recording_configure(node->workers[i]);
     }
 }
 
@@ -37,7 +40,7 @@ static inline struct oplog *logged_open(struct logged *logged, enum oplog_sync s
         .history = history_fork(&none),
         .sync = sync,
         .segment_bytes = segment_bytes,
-        .progress = gate_progress,
+        .progress = progress_of_log,
         .context = &logged->workers->node,
         .is_stepwise = true,
     };

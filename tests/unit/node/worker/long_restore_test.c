@@ -12,7 +12,9 @@
 #include "core/store/payload/dump_footer.h"
 #include "core/store/slot_memory.h"
 #include "core/store/stream/stream_value.h"
-#include "node/worker/slots/key_holds.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/request/key_holds.h"
+#include "node/worker/state/worker.h"
 
 #define ELEMENTS 8000
 /* The elements alone need so many steps. */

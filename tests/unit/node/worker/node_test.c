@@ -3,6 +3,8 @@
 #include "node/worker/state/node.h"
 
 #include "node/worker/admission/admission.h"
+#include "node/worker/slots/measuring.h"
+#include "node/worker/tick/tick.h"
 #include "tests/unit/node/worker/workers.h"
 
 #include <semaphore.h>
@@ -141,7 +143,7 @@ END_TEST
 
 static bool may_refuse_after_tick(struct workers *workers) {
     workers_tick(workers, 0);
-    return admission_may_refuse(workers_at(workers, 0));
+    return refusal_is_possible(workers_at(workers, 0));
 }
 
 START_TEST(a_flag_ends_the_plain_path_unless_it_is_a_detail) {

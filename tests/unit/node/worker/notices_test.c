@@ -1,5 +1,6 @@
 #include "node/worker/pubsub/notices.h"
 
+#include "node/worker/pubsub/pubsub.h"
 #include "tests/unit/node/worker/workers.h"
 
 #define MESSAGE_BYTES ((size_t)1024 * 1024)

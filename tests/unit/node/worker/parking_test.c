@@ -5,9 +5,9 @@
 #include "base/io/clock.h"
 #include "core/transactions/wait_mark.h"
 #include "node/worker/connection/overflow.h"
+#include "node/worker/request/key_holds.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/holds.h"
-#include "node/worker/slots/key_holds.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/tick/housekeeping.h"
 #include "tests/unit/core/cluster/map/maps.h"
@@ -50,6 +50,13 @@ static const struct command own_commands[] = {
 };
 
 #define WORKERS_OWN_COMMANDS own_commands
+#include "node/worker/admission/pin_waits.h"
+#include "node/worker/admission/slot_holds.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/request/session.h"
+#include "node/worker/store/locks.h"
+#include "node/worker/tick/tick.h"
 #include "tests/unit/node/worker/workers.h"
 
 #define PEERS 3

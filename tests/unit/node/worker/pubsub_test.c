@@ -1,5 +1,8 @@
 #include "node/worker/pubsub/pubsub.h"
 
+#include "node/worker/connection/connection_output.h"
+#include "node/worker/state/worker.h"
+#include "node/worker/tick/worker_setup.h"
 #include "tests/unit/node/worker/workers.h"
 
 #define NAMES 1000

@@ -5,6 +5,12 @@
 #include "node/worker/running/blocking.h"
 
 #define WORKERS_OWN_COMMANDS list_commands, list_pop_commands
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/running/delays.h"
+#include "node/worker/state/worker.h"
+#include "node/worker/tick/tick.h"
+#include "node/worker/tick/worker_setup.h"
 #include "tests/unit/node/worker/logged.h"
 
 #define UNKNOWN_TEXT                                                                               \

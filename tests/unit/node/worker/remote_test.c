@@ -6,6 +6,7 @@
 #include "node/forwarding/dismissal.h"
 #include "node/server/remote_setup.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/connection_state.h"
 #include "tests/unit/core/cluster/map/maps.h"
 #include "tests/unit/node/worker/workers.h"
 

@@ -4,6 +4,10 @@
 #include "core/store/adaptive/rebase.h"
 #include "core/store/expiry.h"
 #include "core/store/value.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/store/locks.h"
+#include "node/worker/tick/tick.h"
+#include "node/worker/tick/worker_setup.h"
 #include "tests/unit/core/store/store_fixture.h"
 #include "tests/unit/node/worker/workers.h"
 

@@ -9,8 +9,10 @@
 
 #include "core/commands/effect_codec.h"
 #include "core/oplog/reader.h"
+#include "node/worker/request/key_holds.h"
+#include "node/worker/running/blocking.h"
 #include "node/worker/running/waiter.h"
-#include "node/worker/slots/key_holds.h"
+#include "node/worker/tick/tick.h"
 
 #define PEERS 4
 

@@ -1,5 +1,6 @@
 #include "node/worker/connection/slow_log.h"
 
+#include "node/worker/request/session.h"
 #include "tests/unit/node/worker/workers.h"
 
 /* SLOWLOG GET 1 without id, time and duration, which lead it. */

@@ -1,6 +1,9 @@
 /* With threads, since who stands still needs somebody who does not. */
 #include "node/worker/state/stop.h"
 
+#include "node/worker/running/stop_runner.h"
+#include "node/worker/state/worker.h"
+#include "node/worker/tick/tick.h"
 #include "tests/unit/node/worker/workers.h"
 
 #include <poll.h>

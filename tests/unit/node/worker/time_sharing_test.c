@@ -1,4 +1,5 @@
 /* The schedule in a worker. Latency is counted in ticks, and commands take simulated time. */
+#include "node/worker/state/worker.h"
 #include "tests/unit/node/worker/logged.h"
 
 #define GREEDY 20

@@ -7,6 +7,10 @@
 #include "tests/unit/node/worker/queue_commands.h"
 
 #define WORKERS_OWN_COMMANDS queue_commands
+#include "node/worker/running/blocking.h"
+#include "node/worker/running/parsing.h"
+#include "node/worker/state/connection_state.h"
+#include "node/worker/tick/tick.h"
 #include "tests/unit/node/worker/workers.h"
 
 #include <poll.h>

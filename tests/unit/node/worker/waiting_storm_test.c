@@ -4,6 +4,7 @@
 #include "tests/unit/node/worker/queue_commands.h"
 
 #define WORKERS_OWN_COMMANDS queue_commands
+#include "node/worker/tick/tick.h"
 #include "tests/unit/node/worker/workers.h"
 
 #include <hiredis/hiredis.h>

@@ -2,7 +2,9 @@
 
 #include "base/io/clock.h"
 #include "base/units.h"
-#include "node/worker/slots/key_holds.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/slow_log.h"
+#include "node/worker/request/key_holds.h"
 #include "tests/unit/node/worker/logged.h"
 
 #define TEXT_BYTES 4096

@@ -1,4 +1,5 @@
 /* What happens to those who wait when the wall clock is set. */
+#include "node/worker/state/worker_options.h"
 #include "tests/unit/node/worker/workers.h"
 #include "tests/unit/wall_clock.h"
 

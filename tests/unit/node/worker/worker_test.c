@@ -1,6 +1,11 @@
 #include "node/worker/state/worker.h"
 
+#include "node/worker/connection/client_info.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/overload.h"
+#include "node/worker/tick/connection_life.h"
+#include "node/worker/tick/worker_setup.h"
 #include "tests/unit/node/worker/workers.h"
 
 #include <arpa/inet.h>

@@ -9,14 +9,21 @@
 #include "core/commands/keyspace/keyspace_commands.h"
 #include "core/commands/string/string.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/denial_log.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/slow_log.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
+#include "node/worker/request/session.h"
 #include "node/worker/session/client_commands.h"
 #include "node/worker/session/connection_commands.h"
 #include "node/worker/session/wait_commands.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/worker.h"
+#include "node/worker/tick/connection_life.h"
+#include "node/worker/tick/tick.h"
+#include "node/worker/tick/worker_setup.h"
 #include "tests/unit/unit.h"
 
 #include <errno.h>
@@ -62,7 +69,7 @@ static inline void workers_begin(struct node *node, struct worker_options *optio
     users_init(&node_state_writable(node)->users);
     denial_log_init(&node->denials);
     stop_init(&node->stop);
-    quorum_init(&node->quorum, quorum_gate_progress, node);
+    quorum_init(&node->quorum, progress_of_quorum, node);
     slow_log_init(&node->slow_log);
     for (uint32_t i = 0; i < count; i++) {
         node->workers[i] = worker_new(node, i);

@@ -6,6 +6,8 @@
 #include "core/oplog/backlog.h"
 
 #define WORKERS_OWN_COMMANDS generic_commands
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/state/worker.h"
 #include "tests/unit/node/worker/logged.h"
 
 #define MIB ((size_t)1024 * 1024)

@@ -1,71 +1,38 @@
-#include "node/worker/state/worker.h"
+#include "node/worker/tick/tick.h"
 
 #include "base/io/clock.h"
 #include "base/io/thread.h"
 #include "base/memory.h"
 #include "base/units.h"
-#include "node/worker/access/certificate_login.h"
-#include "node/worker/admission/admission.h"
+#include "node/worker/admission/write_pacing.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_input.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/refusal.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/crash_details.h"
 #include "node/worker/running/holds.h"
 #include "node/worker/running/mail.h"
 #include "node/worker/running/run_stage.h"
 #include "node/worker/running/serving.h"
+#include "node/worker/running/stop_runner.h"
 #include "node/worker/slots/applying.h"
-#include "node/worker/slots/digesting.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/deadlines.h"
 #include "node/worker/state/overload.h"
 #include "node/worker/state/queues.h"
+#include "node/worker/state/worker.h"
+#include "node/worker/tick/connection_life.h"
 #include "node/worker/tick/housekeeping.h"
 #include "node/worker/tracking/freshness.h"
 #include "node/worker/tracking/tracking.h"
-
-/* ---- connections come and go ---- */
-
-struct connection *worker_adopt(struct worker *worker, struct transport *transport, bool is_unix) {
-    int fd = transport->fd;
-    struct connection *connection = connection_new(worker, transport, is_unix);
-    if (!is_unix) {
-        network_set_no_delay(fd);
-        network_set_keepalive(fd, (int)worker->node->options->tcp_keepalive);
-    }
-    list_push_back(&worker->connections, &connection->link);
-    worker->connections_count++;
-    if (transport_is_tls(&connection->transport)) {
-        certificate_login(connection);
-    }
-    connection_watch(connection);
-    return connection;
-}
-
-static void close_stage(struct worker *worker) {
-    for (struct list *link = worker->closing.next; link != &worker->closing;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, link);
-        link = link->next;
-        if (!connection->is_away) {
-            list_remove(&connection->link);
-            connection_free(connection);
-        }
-    }
-}
-
-void worker_close_connections(struct worker *worker) {
-    while (!list_is_empty(&worker->connections)) {
-        connection_close(LIST_ENTRY(worker->connections.next, struct connection, link));
-    }
-    for (struct list *link = worker->closing.next; link != &worker->closing; link = link->next) {
-        LIST_ENTRY(link, struct connection, link)->is_away = false;
-    }
-    close_stage(worker);
-}
 
 /* ---- the order of connections ---- */
 
@@ -155,13 +122,6 @@ static void store_stage(struct worker *worker, bool is_urgent) {
     run_stage_release_stores(worker);
 }
 
-void worker_end_pause(struct worker *worker) {
-    worker->is_paused = false;
-    while (!list_is_empty(&worker->suspended)) {
-        connection_end_suspension(connection_at(worker->suspended.next));
-    }
-}
-
 /* Ends CLIENT PAUSE if its time is over. Otherwise schedules a tick for that time. */
 static void pause_stage(struct worker *worker) {
     const int64_t left_ms =
@@ -190,7 +150,7 @@ static void release_stage(struct worker *worker) {
     worker->may_hold = worker_has_cut(worker) || is_full || worker->overflows ||
                        serving_is_due(worker) ||
                        atomic_load_explicit(&worker->awaits_chunk, memory_order_relaxed);
-    admission_refresh(worker);
+    refusal_refresh(worker);
     gate_open_step(worker);
     quorum_gate_open_step(worker);
     blocking_step(worker);
@@ -308,7 +268,7 @@ void worker_serve_busy(struct worker *worker) {
     struct tick_work work = worker->work;
     bool has_appended = oplog_batch_bytes(&worker->batch) == 0;
     worker->work = (struct tick_work){0};
-    admission_refresh(worker);
+    refusal_refresh(worker);
     loop_run(worker->loop, 0);
     if (worker->is_paused) {
         pause_stage(worker);
@@ -401,14 +361,6 @@ static void poll_stage(struct worker *worker) {
     loop_run(worker->loop, has_work(worker) ? 0 : LOOP_WAIT_FOREVER);
 }
 
-void worker_read_clock(struct worker *worker) {
-    worker->is_late = false;
-    worker->now_ms = clock_wall_ms();
-    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
-        store_tick(worker->node->keyspace->stores[locks_first(left)], worker->now_ms);
-    }
-}
-
 /* Whether the worker's own store has work that must not wait for a moment at which it is free. */
 static bool take_chores(struct worker *worker) {
     bool has_chores = atomic_load_explicit(&worker->has_chores, memory_order_relaxed) &&
@@ -470,14 +422,14 @@ void worker_tick(struct worker *worker) {
     send_stage(worker);
     mail_send_stage(worker);
     if (!list_is_empty(&worker->closing)) {
-        close_stage(worker);
+        worker_free_closed(worker);
     }
     if (LIKELY(!has_waited)) {
         housekeeping_of_store(worker, is_urgent);
     }
     housekeeping_tick(worker);
     if (UNLIKELY(!list_is_empty(&worker->closing))) {
-        close_stage(worker); /* Housekeeping closes idle and evicted clients. */
+        worker_free_closed(worker); /* Housekeeping closes idle and evicted clients. */
     }
     if (UNLIKELY(atomic_load_explicit(&worker->has_passed_over, memory_order_relaxed))) {
         deadlines_add(worker, deadline_us_in(SERVING_RETRY_MS));
@@ -487,7 +439,10 @@ void worker_tick(struct worker *worker) {
     if (UNLIKELY(worker->is_paused)) {
         pause_stage(worker); /* The pause may have begun in this tick. */
     }
-    deadlines_step(worker);
+    if (UNLIKELY(deadlines_end_tick(worker))) {
+        deadlines_add(worker, worker->gated_due_us);
+        deadlines_add(worker, quorum_gate_next_due_us(worker));
+    }
     if (UNLIKELY(worker->cold_reads != NULL)) {
         cold_reads_submit(worker);
     }

@@ -1,18 +1,20 @@
-#include "node/worker/state/cluster.h"
+#include "node/worker/admission/slot_admission.h"
 
-#include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/cluster/map/map_databases.h"
-#include "core/cluster/map/map_moves.h"
 #include "core/commands/keyspace/keyspace_scan.h"
 #include "node/worker/admission/admission.h"
-#include "node/worker/admission/route.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/request/databases.h"
 #include "node/worker/request/script_evidence.h"
-#include "node/worker/running/blocking.h"
-#include "node/worker/session/transactions.h"
+#include "node/worker/request/script_footprint.h"
+#include "node/worker/state/cluster.h"
 #include "node/worker/state/read_leases.h"
 #include "node/worker/state/remote.h"
+
+#include <string.h>
 
 #define KEYS_AT_ONCE 64
 
@@ -23,56 +25,6 @@
     "ERR Database 0 is unsharded, so cluster clients cannot use it. Connect a standalone client "  \
     "to cluster-standalone-port, or select a sharded database (cluster-sharded-databases)"
 #define MOVES_DURING_REHASHING "TRYAGAIN Multiple keys request during rehashing of slot"
-
-void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) {
-    struct map *before = cluster->map;
-    cluster->map = map_borrow(map);
-    cluster->map_version += map != before;
-    cluster->myself = myself;
-    cluster->sharded = map->sharded;
-    if (before == NULL) {
-        cluster->noted_databases = map->sharded;
-    }
-    cluster->is_primary = map_primary_of(map, myself) == myself;
-    struct slot_set whole = {.bits = {0}};
-    map_add_whole_slots(map, map->nodes[myself].shard, &whole);
-    cluster->whole = whole;
-    struct slot_set leaving = {.bits = {0}};
-    map_add_leaving_slots(map, map->nodes[myself].shard, &leaving);
-    cluster->staying = whole;
-    slot_set_remove_all(&cluster->staying, &leaving);
-    cluster->keeps_all_slots =
-        slot_set_count(&cluster->staying) == map->shards[map->nodes[myself].shard].slots;
-    if (!cluster->is_primary) {
-        slot_set_clear(&whole);
-    }
-    cluster->plain = whole;
-    cluster->serves_whole = slot_set_has(&whole, SLOT_ANCHOR) && databases_are_open(cluster);
-    map_return(before);
-}
-
-/* ---- the lease ---- */
-
-void cluster_read_lease(struct worker *worker) {
-    const struct cluster *cluster = worker->node->cluster;
-    worker->boot_ms = (uint64_t)machine_clock_ms(&cluster->clock);
-    atomic_store_explicit(&worker->seen_ms, worker->boot_ms, memory_order_relaxed);
-    struct lease lease = {.number = atomic_load(&cluster->lease_number)};
-    lease.until_ms = atomic_load(&cluster->lease_until_ms);
-    worker->lease = lease_at_begin(lease, worker->boot_ms);
-    worker->lease_holds = !cluster->is_primary || worker->boot_ms < worker->lease.until_ms;
-    worker->lacks_lease = !worker->lease_holds;
-}
-
-/* The number is read behind the time, and written behind it: so a time that is seen is not of an
- * earlier number. */
-void cluster_check_lease(struct worker *worker) {
-    const struct cluster *cluster = worker->node->cluster;
-    uint64_t now_ms = (uint64_t)machine_clock_ms(&cluster->clock);
-    struct lease seen = {.until_ms = atomic_load(&cluster->lease_until_ms)};
-    seen.number = atomic_load(&cluster->lease_number);
-    worker->lease_holds = lease_holds(&worker->lease, &seen, now_ms);
-}
 
 /* ---- what a request asks for ---- */
 
@@ -517,23 +469,6 @@ static enum redirect_kind decide(struct inquiry *inquiry, const struct cluster *
 
 /* ---- read leases ---- */
 
-bool cluster_reads_under_lease(const struct cluster *cluster) {
-    return !cluster->is_primary && cluster->read_leases != NULL &&
-           atomic_load(&cluster->read_leases->is_on);
-}
-
-void cluster_reply_moved(struct connection *connection, uint16_t slot) {
-    const struct cluster *cluster = connection->home->node->cluster;
-    const uint16_t owner = map_slot_owner(cluster->map, slot);
-    struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
-    struct buffer error = BUFFER_EMPTY;
-    redirect_format(&view, owner == MAP_NOBODY ? REDIRECT_NOT_SERVED : REDIRECT_MOVED, slot, owner,
-                    &error);
-    buffer_append_byte(&error, '\0');
-    reply_error(&connection->reply, error.bytes);
-    buffer_free(&error);
-}
-
 /* Whether the request may run only under a read lease. Channels need none. */
 static bool needs_read_lease(const struct inquiry *inquiry, const struct cluster *cluster) {
     return cluster_reads_under_lease(cluster) && !names_channels(inquiry);
@@ -864,42 +799,23 @@ bool cluster_sends_after_key(const struct cluster *cluster, bool is_tls, uint16_
     return true;
 }
 
-/* Ends the wait of a blocked command with the error that a new request would get, if any. */
-static void redirect_blocked(const struct cluster *cluster, struct connection *connection) {
+bool cluster_refuses_blocked(const struct connection *connection, struct buffer *error) {
     struct inquiry inquiry =
         inquiry_of(connection->home, connection, &connection->blocked->command);
     inquiry.has_waited = true;
-    uint16_t target = MAP_NOBODY;
     look_at_all(&inquiry);
     if (is_barred_from_database_0(&inquiry)) {
-        blocking_end(connection, DATABASE_0_IS_UNSHARDED);
-        return;
-    }
-    if (inquiry.crosses_shards) {
-        blocking_end(connection, crossing_error(&inquiry));
-        return;
-    }
-    enum redirect_kind kind =
-        inquiry.names == 0 ? REDIRECT_NONE : decide(&inquiry, cluster, &target);
-    if (kind == REDIRECT_NONE) {
-        return;
-    }
-    struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
-    struct buffer error = BUFFER_EMPTY;
-    redirect_format(&view, kind, inquiry.slot, target, &error);
-    buffer_append_byte(&error, '\0');
-    blocking_end(connection, error.bytes);
-    buffer_free(&error);
-}
-
-void cluster_redirect_blocked(const struct cluster *cluster, const struct node *node) {
-    ASSERT(node_is_stopped(node));
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        LIST_FOR_EACH(link, &node->workers[i]->connections) {
-            struct connection *connection = LIST_ENTRY(link, struct connection, link);
-            if (connection->blocked != NULL && !blocking_is_for_job(connection->blocked)) {
-                redirect_blocked(cluster, connection);
-            }
+        buffer_append_string(error, DATABASE_0_IS_UNSHARDED);
+    } else if (inquiry.crosses_shards) {
+        buffer_append_string(error, crossing_error(&inquiry));
+    } else if (inquiry.names != 0) {
+        uint16_t target = MAP_NOBODY;
+        const enum redirect_kind kind = decide(&inquiry, inquiry.cluster, &target);
+        if (kind != REDIRECT_NONE) {
+            struct map_view view =
+                cluster_view(inquiry.cluster, NULL, transport_is_tls(&connection->transport));
+            redirect_format(&view, kind, inquiry.slot, target, error);
         }
     }
+    return error->length != 0;
 }

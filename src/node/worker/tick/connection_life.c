@@ -1,25 +1,26 @@
-#include "node/worker/state/connection.h"
+#include "node/worker/tick/connection_life.h"
 
 #include "base/io/tls/tls_transport.h"
-#include "base/memory.h"
-#include "base/units.h"
+#include "node/worker/access/certificate_login.h"
 #include "node/worker/access/login.h"
-#include "node/worker/connection/large_replies.h"
+#include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_input.h"
+#include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/link_candidate.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/connection/waits.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
-#include "node/worker/request/client_counts.h"
+#include "node/worker/request/blocked.h"
+#include "node/worker/request/client_transaction.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/dispatch.h"
-#include "node/worker/running/long_reads.h"
-#include "node/worker/session/transactions.h"
-#include "node/worker/state/remote.h"
+#include "node/worker/running/parsing.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/trackers.h"
-#include "node/worker/state/worker.h"
 
-/* ---- lifecycle ---- */
+#include <string.h>
 
 struct connection *connection_new(struct worker *home, struct transport *transport, bool is_unix) {
     int fd = transport->fd;
@@ -81,6 +82,7 @@ void connection_free(struct connection *connection) {
     }
     link_candidate_free(connection);
     memory_free(connection->replica_words);
+    connection_requests_done(connection);
     connection_input_free(connection);
     connection_pieces_free(connection);
     reply_free(&connection->reply);
@@ -94,64 +96,34 @@ void connection_free(struct connection *connection) {
     memory_free(connection);
 }
 
-void connection_close(struct connection *connection) {
+void connection_end_wait_if_left(struct connection *connection) {
+    tls_transport_read_ahead(&connection->transport);
+    if (connection->closes || !transport_peer_has_left(&connection->transport)) {
+        return;
+    }
+    /* Only closing cancels an operation on several nodes, or a remote wait that is overdue. */
+    const bool waits_remotely = connection->remote.is_blocked;
+    if (connection->face == FACE_TUNNEL || connection->remote.operation != NULL ||
+        (waits_remotely && connection_state(connection) != CONNECTION_REMOTE_BLOCKED)) {
+        connection_close(connection);
+        return;
+    }
+    connection_end_input(connection, NETWORK_CLOSED);
     if (connection->closes) {
         return;
     }
-    struct worker *home = connection->home;
-    connection->closes = true;
-    blocking_abandon(connection);
-    large_replies_end_wait(connection);
-    list_remove(&connection->link);
-    list_push_back(&home->closing, &connection->link);
-    home->connections_count--;
-    if (connection->is_lingering) {
-        atomic_fetch_sub(&home->node->counters.lingering_clients, 1);
-    }
-    if (connection->face == FACE_SENTINEL) {
-        atomic_fetch_sub(&home->node->counters.sentinel_clients, 1);
-    } else if (connection->face != FACE_TUNNEL && connection->candidate == NULL) {
-        atomic_fetch_sub(&home->node->counters.clients, 1);
-    }
-}
-
-void connection_detach(struct connection *connection, struct detachment *detachment) {
-    ASSERT(connection->detachment == NULL);
-    client_counts_exclude_link(connection);
-    connection->detachment = detachment;
-    connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
-}
-
-void connection_suspend(struct connection *connection) {
-    struct worker *home = connection->home;
-    const struct request_list *list = connection->requests;
-    connection->counts_as_blocked =
-        !list->items[list->next].is_step || remote_step_of(connection).needs_admission;
-    atomic_fetch_add(&home->node->counters.blocked_clients, connection->counts_as_blocked);
-    connection_move(connection, CONNECTION_SUSPENDED, &home->suspended);
-}
-
-void connection_end_suspension(struct connection *connection) {
-    if (connection_state(connection) == CONNECTION_SUSPENDED) {
-        atomic_fetch_sub(&connection->home->node->counters.blocked_clients,
-                         connection->counts_as_blocked);
+    /* The run stage discards the remaining requests. Neither caller runs while this thread serves a
+     * key's queue, so a waiter can leave its queues here. */
+    connection_end_suspension(connection);
+    if (connection->blocked != NULL) {
+        blocking_forget(connection);
+        connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
+    } else if (waits_remotely) {
+        /* Closing the tunnels ends the wait on the owner. */
+        remote_notify(connection, &(struct remote_event){.kind = REMOTE_CLOSED});
         connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
     }
 }
-
-bool connection_is_kept(const struct connection *connection) {
-    return connection_state(connection) == CONNECTION_SUSPENDED || connection->remote.is_blocked ||
-           (connection->blocked != NULL && !blocking_is_for_job(connection->blocked));
-}
-
-void connection_close_if_left(struct connection *connection) {
-    tls_transport_read_ahead(&connection->transport);
-    if (transport_peer_has_left(&connection->transport)) {
-        connection_close(connection);
-    }
-}
-
-/* ---- the watch ---- */
 
 /* Takes the loop's events of the socket. A connection with input is queued for the read stage. */
 static void readable(void *context, unsigned events) {
@@ -209,39 +181,39 @@ void connection_watch(struct connection *connection) {
                     connection);
 }
 
-void connection_resume_reading(struct connection *connection) {
-    if (UNLIKELY(!connection->is_reading) && !connection->closes) {
-        connection->is_reading = true;
-        transport_watch_change(&connection->transport,
-                               connection->is_writable ? LOOP_READ : LOOP_READ | LOOP_WRITE);
+struct connection *worker_adopt(struct worker *worker, struct transport *transport, bool is_unix) {
+    int fd = transport->fd;
+    struct connection *connection = connection_new(worker, transport, is_unix);
+    if (!is_unix) {
+        network_set_no_delay(fd);
+        network_set_keepalive(fd, (int)worker->node->options->tcp_keepalive);
+    }
+    list_push_back(&worker->connections, &connection->link);
+    worker->connections_count++;
+    if (transport_is_tls(&connection->transport)) {
+        certificate_login(connection);
+    }
+    connection_watch(connection);
+    return connection;
+}
+
+void worker_free_closed(struct worker *worker) {
+    for (struct list *link = worker->closing.next; link != &worker->closing;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        link = link->next;
+        if (!connection->is_away) {
+            list_remove(&connection->link);
+            connection_free(connection);
+        }
     }
 }
 
-size_t connection_memory_bytes(const struct connection *connection) {
-    size_t bytes = sizeof(*connection) + connection->input_capacity +
-                   reply_memory_bytes(&connection->deferred) +
-                   reply_memory_bytes(&connection->reply) + connection_pieces_memory(connection) +
-                   connection->parser.arguments.capacity * sizeof(struct span) +
-                   quorum_gate_memory_bytes(connection) + pubsub_memory_bytes(connection) +
-                   tls_transport_ahead_bytes(&connection->transport);
-    bytes += connection->remote.arriving_bytes + connection->remote.operation_bytes;
-    if (connection->requests != NULL && connection->requests->extension_total != NULL) {
-        bytes += connection->requests->capacity * sizeof(struct request) +
-                 connection->requests->spans_capacity * sizeof(struct span);
+void worker_close_connections(struct worker *worker) {
+    while (!list_is_empty(&worker->connections)) {
+        connection_close(LIST_ENTRY(worker->connections.next, struct connection, link));
     }
-    if (connection->tracker != NULL) {
-        bytes += sizeof(struct tracker) + connection->tracker->prefixes_bytes;
+    for (struct list *link = worker->closing.next; link != &worker->closing; link = link->next) {
+        LIST_ENTRY(link, struct connection, link)->is_away = false;
     }
-    if (connection->large != NULL) {
-        bytes += block_occupied_bytes(connection->large);
-    }
-    if (connection->transaction != NULL) {
-        bytes += sizeof(struct transaction) + connection->transaction->queued_bytes +
-                 transaction_watched_bytes(connection->transaction);
-    }
-    if (connection->blocked != NULL) {
-        bytes += sizeof(struct blocked) + queued_command_bytes(&connection->blocked->command) +
-                 long_reads_bytes(connection);
-    }
-    return bytes;
+    worker_free_closed(worker);
 }

@@ -1,12 +1,9 @@
-#include "node/worker/slots/key_holds.h"
+#include "node/worker/request/key_holds.h"
 
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
-#include "node/worker/admission/route.h"
 #include "node/worker/request/databases.h"
-#include "node/worker/session/transactions.h"
 #include "node/worker/state/cluster.h"
-#include "node/worker/state/worker.h"
 
 struct key_holds *key_holds_new(void) {
     struct key_holds *holds = memory_alloc_zeroed(sizeof(*holds));
@@ -133,7 +130,7 @@ bool key_holds_wait(const struct node *node, const struct connection *connection
     bool waits = false;
     for (struct request_walk walk = databases_walk(connection, request);
          !waits && request_walk_next(&walk);) {
-        waits = will_pin ? route_is_about_data(walk.command->command->command) &&
+        waits = will_pin ? needs_data(walk.command->command->command) &&
                                uses_held_key(node, walk.command)
                          : key_holds_has(node, walk.command);
     }
