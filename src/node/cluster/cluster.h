@@ -70,7 +70,6 @@ enum cluster_wish_kind {
 struct cluster_wish {
     enum cluster_wish_kind kind;
     char ip[MAP_IP_BYTES]; /* MEET */
-    uint16_t port;
     uint16_t bus_port;
     bool old_data_wins; /* likewise: member.h */
     enum member_failover failover;

@@ -114,7 +114,6 @@ void plan_meet(struct cluster_plan *plan, const struct span *args, uint32_t args
                     args[2].bytes, (int)args[3].length, args[3].bytes);
         return;
     }
-    wish.port = (uint16_t)port;
     wish.bus_port = (uint16_t)bus_port;
     wish.old_data_wins = old_data_wins;
     *plan->wish = wish;

@@ -25,7 +25,6 @@
 #define PUBLICATIONS_BYTES_MAX ((size_t)64 * 1024 * 1024)
 
 struct cluster_publications;
-struct cluster_seat;
 struct node;
 
 struct cluster_publications *cluster_publications_new(struct node *node);

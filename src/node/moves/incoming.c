@@ -78,7 +78,6 @@ bool incoming_step(struct move_side *side) {
         return false;
     }
     check_link(incoming, move_side_write(side));
-    side->progress.target_stage = move_target_stage(incoming->step);
     return true;
 }
 

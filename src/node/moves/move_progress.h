@@ -14,7 +14,6 @@ struct move_progress {
     unsigned char id[MAP_ID_BYTES];
     bool is_source;
     enum move_source_stage source_stage; /* if is_source */
-    enum move_target_stage target_stage; /* otherwise */
     uint64_t batch_bytes;                /* that the target has applied, and no commit has yet */
     uint64_t left_bytes;                 /* of the slots that are not committed; if is_source */
     int64_t heard_ms;                    /* wall clock: the peer's last message; 0: never */

@@ -39,7 +39,6 @@ static void round_begin(struct image_cutter *cutter, struct image_queue *queue) 
     size_t bytes = IMAGE_ROUND_BYTES / cutter->node->worker_count;
     list_remove(&queue->link);
     cutter->owner = queue;
-    cutter->rounds++;
     cutter->delay_us = 0;
     queue->timed_us = 0;
     queue->taken_us = clock_monotonic_us();

@@ -41,7 +41,6 @@ struct image_cutter {
     struct cutting *cutting;   /* the round under way, or NULL */
     struct image_queue *owner; /* whose round it is; NULL: nobody wants it any more */
     struct list waiting;       /* queues that want a round, by link */
-    uint64_t rounds;           /* so far */
     int64_t held_up_us;        /* when the last step ended, if the owner held up the round; or 0 */
     int64_t delay_us;          /* how long writes have waited for the owner in this round */
     int64_t retry_until_us;    /* queues that begin before this time count as retries */

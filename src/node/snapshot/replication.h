@@ -42,7 +42,6 @@ struct replication_link {
     enum feed_stage stage;
     struct feed_figures figures;
     int64_t began_ms;    /* by clock_monotonic_us() / 1000, as figures.heard_ms */
-    uint64_t sent_bytes; /* to the socket */
     uint64_t held_bytes; /* of memory, for what is on its way */
 };
 

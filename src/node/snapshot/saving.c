@@ -722,7 +722,6 @@ void saving_status_read(struct saving *saving, uint64_t changes, struct saving_s
     *status = (struct saving_status){
         .snapshots = snapshots,
         .rewrites = rewrites,
-        .has_failed = saving->step.has_failed,
         .last_saved_s = saving->last_saved_s,
         .changes = changes > saving->changes_base ? changes - saving->changes_base : 0,
         .keys_total = snapshots.is_running || rewrites.is_running ? saving->keys_total : 0,

@@ -192,7 +192,6 @@ uint64_t saving_disk_unused(struct saving *saving);
 struct saving_status {
     struct saving_tally snapshots;
     struct saving_tally rewrites;
-    bool has_failed;      /* the last one of either kind */
     int64_t last_saved_s; /* as saving_last_saved_s() */
     uint64_t changes;     /* since that one began */
     uint64_t keys_done;   /* of the running one */

@@ -127,7 +127,6 @@ struct replication_link link_socket_published(const struct link_socket *socket) 
         .number = socket->number,
         .port = socket->port,
         .began_ms = socket->began_ms,
-        .sent_bytes = socket->stream.sent_bytes,
         .held_bytes = socket->stream.out.capacity,
     };
     memcpy(published.address, socket->address, sizeof(published.address));
