@@ -362,7 +362,6 @@ void diverged_changes_key(const struct diverged_changes *changes, size_t index,
         .slot = found->slot,
         .effects = found->effects,
         .time_ms = found->seen.time_ms,
-        .written_ms = found->seen.written_ms,
         .choice = found->choice,
     };
 }

@@ -62,8 +62,7 @@ struct diverged_key {
     uint32_t database;
     uint16_t slot;
     uint64_t effects;
-    int64_t time_ms;    /* of the last one */
-    int64_t written_ms; /* of the primary's last write since the fork; 0: none */
+    int64_t time_ms; /* of the last one */
     enum diverged_choice choice;
 };
 

@@ -56,7 +56,6 @@ void snapshot_summary_add(void *context, const struct snapshot_key *key) {
         .database = key->database,
         .slot = key->slot,
     };
-    summary->keys++;
     summary->key_bytes += name.length;
     summary->volatile_keys += entry_expiry(key->entry) != ENTRY_NO_EXPIRY;
     ASSERT(key->database < summary->database_count);

@@ -30,7 +30,6 @@ struct snapshot_big {
 };
 
 struct snapshot_summary {
-    uint64_t keys;
     uint64_t key_bytes;
     uint64_t volatile_keys;
     uint64_t frames; /* of the log: counted by who sees them */
