@@ -637,7 +637,6 @@ struct move_source_figures move_source_figures(const struct move_source *source)
         .sent_bytes = source->batch.sent_bytes,
         .applied_bytes = source->batch.applied_bytes,
         .left_bytes = source->left_bytes,
-        .heard_us = source->link.heard_us,
         .hold_us_max = source->hold_us_max,
         .target_saves = source->snapshot_bytes != 0,
     };

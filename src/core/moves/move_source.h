@@ -115,7 +115,6 @@ struct move_source_figures {
     uint64_t sent_bytes;    /* of the batch's payloads */
     uint64_t applied_bytes; /* of these, by the target */
     uint64_t left_bytes;    /* of all slots that are not committed, as weighed last */
-    uint64_t heard_us;      /* the target's last message, by the view's clock; 0: never */
     uint64_t hold_us_max;   /* the longest hold of writes that has ended */
     bool target_saves;      /* the target saves a snapshot for each batch */
 };

@@ -358,7 +358,6 @@ static enum oplog_status look_around(const struct oplog_recovery_plan *plan,
     }
     histories_list(recovery, &segments);
     recovery->is_found = segments.count > 0;
-    recovery->first = recovery->is_found ? segments.found[0].name.first : plan->from;
     if (recovery->histories_count > 0) {
         recovery->history = recovery->histories[recovery->histories_count - 1].history;
     } else if (plan->history != NULL) {

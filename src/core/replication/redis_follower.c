@@ -384,7 +384,6 @@ static bool give(struct redis_follower *follower) {
     }
     size_t done =
         target->commands(target->context, batch->commands, batch->count, &follower->reason);
-    follower->figures.commands += done;
     if (done == batch->count) {
         return true;
     }

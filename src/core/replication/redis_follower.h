@@ -95,8 +95,7 @@ struct redis_follower_figures {
     uint64_t file_bytes;  /* got */
     uint64_t file_length; /* 0: it was not said */
     uint64_t keys;        /* in it so far */
-    uint64_t commands;
-    int64_t heard_ms; /* when the primary was last heard, by the clock of the calls */
+    int64_t heard_ms;     /* when the primary was last heard, by the clock of the calls */
 };
 void redis_follower_figures_read(const struct redis_follower *follower,
                                  struct redis_follower_figures *figures);

@@ -90,7 +90,7 @@ static uint64_t show_table(struct walk *walk, uint32_t database, uint16_t slot) 
     }
     size_t count = walk->entries.length / sizeof(struct entry *);
     for (size_t i = 0; i < count; i++) {
-        struct snapshot_key key = {.database = database, .slot = slot, .store = walk->store};
+        struct snapshot_key key = {.database = database, .slot = slot};
         memcpy(&key.entry, walk->entries.bytes + i * sizeof(key.entry), sizeof(key.entry));
         if (walk->visitor->key != NULL) {
             walk->visitor->key(walk->visitor->context, &key);

@@ -15,7 +15,6 @@
 struct snapshot_key {
     uint32_t database;
     uint16_t slot;
-    const struct store *store;
     const struct entry *entry; /* good during the call */
 };
 
