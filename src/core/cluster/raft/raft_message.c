@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/hash/hash.h"
+#include "core/cluster/raft/fields.h"
 
 #define ENVELOPE_BYTES (3 * RAFT_ID_BYTES + 8)
 #define ENTRY_HEAD_BYTES 13
@@ -23,15 +24,6 @@ _Static_assert(ENVELOPE_BYTES + PIECE_HEAD_BYTES + RAFT_PIECE_BYTES_MAX <=
 
 /* ---- writing ---- */
 
-static void put_u64(struct buffer *out, uint64_t number) {
-    bytes_store_u64(buffer_reserve(out, 8), number);
-    buffer_commit(out, 8);
-}
-
-static void put_id(struct buffer *out, const struct raft_id *id) {
-    buffer_append(out, id->bytes, RAFT_ID_BYTES);
-}
-
 static void put_flags(struct buffer *out, bool first, bool second) {
     buffer_append_byte(out, (char)((first ? 1 : 0) | (second ? 2 : 0)));
 }
@@ -40,41 +32,39 @@ static void put_entries(struct buffer *out, const struct raft_append *append) {
     ASSERT(append->count <= RAFT_APPEND_ENTRIES_MAX);
     for (size_t i = 0; i < append->count; i++) {
         const struct raft_entry *entry = &append->entries[i];
-        put_u64(out, entry->term);
+        fields_put_u64(out, entry->term);
         buffer_append_byte(out, (char)entry->kind);
-        bytes_store_u32(buffer_reserve(out, 4), (uint32_t)entry->bytes.length);
-        buffer_commit(out, 4);
-        buffer_append_span(out, entry->bytes);
+        fields_put_span(out, entry->bytes);
     }
 }
 
 static void put_snapshot_name(struct buffer *out, const struct raft_snapshot_name *name) {
-    put_u64(out, name->index);
-    put_u64(out, name->term);
-    put_u64(out, name->size);
-    put_u64(out, name->checksum);
+    fields_put_u64(out, name->index);
+    fields_put_u64(out, name->term);
+    fields_put_u64(out, name->size);
+    fields_put_u64(out, name->checksum);
 }
 
 static void put_append(struct buffer *out, const struct raft_append *append) {
-    put_u64(out, append->previous_index);
-    put_u64(out, append->previous_term);
-    put_u64(out, append->commit);
-    put_u64(out, append->round);
+    fields_put_u64(out, append->previous_index);
+    fields_put_u64(out, append->previous_term);
+    fields_put_u64(out, append->commit);
+    fields_put_u64(out, append->round);
     put_entries(out, append);
 }
 
 static void put_append_answer(struct buffer *out, const struct raft_append_answer *answer) {
     put_flags(out, answer->is_accepted, false);
-    put_u64(out, answer->index);
-    put_u64(out, answer->hint_index);
-    put_u64(out, answer->hint_term);
-    put_u64(out, answer->round);
+    fields_put_u64(out, answer->index);
+    fields_put_u64(out, answer->hint_index);
+    fields_put_u64(out, answer->hint_term);
+    fields_put_u64(out, answer->round);
 }
 
 static void put_piece(struct buffer *out, const struct raft_piece *piece) {
     put_snapshot_name(out, &piece->snapshot);
-    put_u64(out, piece->offset);
-    put_u64(out, piece->round);
+    fields_put_u64(out, piece->offset);
+    fields_put_u64(out, piece->round);
     buffer_append_span(out, piece->bytes);
 }
 
@@ -82,8 +72,8 @@ static void put_content(struct buffer *out, const struct raft_message *message) 
     switch (message->kind) {
     case RAFT_VOTE:
         put_flags(out, message->vote.is_pre, message->vote.is_transfer);
-        put_u64(out, message->vote.last_index);
-        put_u64(out, message->vote.last_term);
+        fields_put_u64(out, message->vote.last_index);
+        fields_put_u64(out, message->vote.last_term);
         break;
     case RAFT_VOTE_ANSWER:
         put_flags(out, message->vote_answer.is_pre, message->vote_answer.is_granted);
@@ -99,19 +89,19 @@ static void put_content(struct buffer *out, const struct raft_message *message) 
         break;
     case RAFT_PIECE_ANSWER:
         put_snapshot_name(out, &message->piece_answer.snapshot);
-        put_u64(out, message->piece_answer.offset);
-        put_u64(out, message->piece_answer.round);
+        fields_put_u64(out, message->piece_answer.offset);
+        fields_put_u64(out, message->piece_answer.round);
         break;
     case RAFT_TAKE_OVER:
         break;
     case RAFT_READ:
-        put_u64(out, message->read.nonce);
-        put_u64(out, message->read.number);
+        fields_put_u64(out, message->read.nonce);
+        fields_put_u64(out, message->read.number);
         break;
     case RAFT_READ_ANSWER:
-        put_u64(out, message->read_answer.nonce);
-        put_u64(out, message->read_answer.number);
-        put_u64(out, message->read_answer.index);
+        fields_put_u64(out, message->read_answer.nonce);
+        fields_put_u64(out, message->read_answer.number);
+        fields_put_u64(out, message->read_answer.index);
         break;
     }
 }
@@ -124,10 +114,10 @@ void raft_message_write(const struct raft_message *message, uint64_t seed, struc
     size_t start = out->length;
     memset(buffer_reserve(out, RAFT_MESSAGE_HEADER_BYTES), 0, RAFT_MESSAGE_HEADER_BYTES);
     buffer_commit(out, RAFT_MESSAGE_HEADER_BYTES);
-    put_id(out, &message->group);
-    put_id(out, &message->source);
-    put_id(out, &message->target);
-    put_u64(out, message->term);
+    fields_put_id(out, &message->group);
+    fields_put_id(out, &message->source);
+    fields_put_id(out, &message->target);
+    fields_put_u64(out, message->term);
     put_content(out, message);
     char *header = out->bytes + start;
     struct span body = span_of(header + RAFT_MESSAGE_HEADER_BYTES,
