@@ -8,7 +8,6 @@
 #include "base/paging.h"
 #include "base/regions.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <malloc.h>
 #include <pthread.h>

@@ -4,7 +4,6 @@
 #include "base/hex.h"
 
 #include <lauxlib.h>
-#include <math.h>
 #include <stdlib.h>
 #include <strings.h>
 

@@ -1,10 +1,7 @@
 /* The library cmsgpack: MessagePack, as in Redis. Tables deeper than DEPTH_MAX become nil. */
 #include "base/interpreter/libraries.h"
 
-#include "base/bytes.h"
-
 #include <lauxlib.h>
-#include <limits.h>
 #include <math.h>
 
 #define DEPTH_MAX 16

@@ -3,7 +3,6 @@
 #include "base/io/files.h"
 
 #include "base/io/disk_watch.h"
-#include "base/memory.h"
 
 #include <dirent.h>
 #include <errno.h>
