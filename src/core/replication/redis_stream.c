@@ -10,8 +10,6 @@
 #include "core/replication/redis_padding.h"
 #include "core/store/features.h"
 
-#include <inttypes.h>
-
 /* A place, and what stands in the stream there beside the log's commands. The offset is the one
  * before it. */
 struct mark {

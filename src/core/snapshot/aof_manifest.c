@@ -5,8 +5,6 @@
 #include "base/protocol/parser.h"
 #include "core/snapshot/aof_reader.h"
 
-#include <stdio.h>
-
 /* What a parse knows so far. */
 struct parse {
     struct aof_manifest *manifest;

@@ -2,7 +2,6 @@
 
 #include "base/compare.h"
 #include "base/memory.h"
-#include "base/numbers.h"
 #include "core/oplog/segments.h"
 
 #include <errno.h>

@@ -1,7 +1,6 @@
 #include "core/cluster/map/map_change.h"
 
 #include "base/bytes.h"
-#include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_sites.h"
 
 #define HEAD_BYTES 5

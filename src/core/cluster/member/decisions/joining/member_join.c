@@ -11,7 +11,6 @@
 #include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
-#include "core/store/features.h"
 
 #include <stdio.h>
 

@@ -6,7 +6,6 @@
 #include "core/cluster/member/decisions/placement/member_placement.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/sites/member_sites.h"
-#include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/store/features.h"
