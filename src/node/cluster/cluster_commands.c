@@ -1,6 +1,4 @@
 /* CLUSTER, READONLY, READWRITE, ASKING. What changes the map waits for it: cluster.h. */
-#include "base/io/clock.h"
-#include "base/numbers.h"
 #include "core/cluster/map/map_sites.h"
 #include "core/store/hidden_slots.h"
 #include "node/cluster/cluster_answers.h"

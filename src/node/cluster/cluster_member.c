@@ -26,7 +26,6 @@
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
 #include "node/moves/moves.h"
-#include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
 #include "node/worker/request/databases.h"
 

@@ -1,6 +1,5 @@
 /* SENTINEL and its subcommands. Only the Sentinel port has them. */
 #include "base/glob.h"
-#include "base/numbers.h"
 #include "node/cluster/sentinel.h"
 #include "node/config/parts.h"
 #include "node/forwarding/dismissal.h"

@@ -10,8 +10,6 @@
 #include "node/worker/admission/admission.h"
 #include "node/worker/slots/applying.h"
 
-#include <string.h>
-
 #define ID_TEXT_BYTES (2 * HISTORY_ID_BYTES + 1)
 
 static int64_t now_ms(void) {

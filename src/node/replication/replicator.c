@@ -13,8 +13,6 @@
 #include "node/replication/following/primary_link.h"
 #include "node/replication/following/replica.h"
 
-#include <errno.h>
-
 /* ---- calls from other threads ---- */
 
 /* Lives on the stack of the thread that waits for it. */

@@ -6,8 +6,6 @@
 #include "node/worker/running/dispatch.h"
 #include "node/worker/tick/connection_life.h"
 
-#include <string.h>
-
 void imported_scripts_run(void *context, const struct aof_command *command, struct reply *reply) {
     struct imported_scripts *scripts = context;
     struct worker *worker = scripts->node->workers[0];

@@ -13,7 +13,6 @@
 #include "node/worker/state/worker.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 #include <sysexits.h>
 #include <unistd.h>

@@ -30,10 +30,8 @@
 #include "node/worker/store/recording.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 #include <sysexits.h>
-#include <unistd.h>
 
 #define PROGRESS_US (2 * INT64_C(1000000)) /* between two lines about it */
 #define MIB (UINT64_C(1024) * 1024)

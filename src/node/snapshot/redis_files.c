@@ -11,7 +11,6 @@
 #include "node/snapshot/saving.h"
 
 #include <errno.h>
-#include <stdio.h>
 
 /* How often the end of a snapshot is looked for. */
 #define LOOK_MS 10

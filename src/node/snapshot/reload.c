@@ -17,7 +17,6 @@
 #include "node/worker/slots/loading.h"
 #include "node/worker/tracking/tracking.h"
 
-#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>

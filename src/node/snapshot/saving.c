@@ -17,7 +17,6 @@
 #include "node/worker/cold/cold_status.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 

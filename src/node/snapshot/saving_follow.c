@@ -39,12 +39,6 @@
 #include "node/worker/store/notes.h"
 #include "node/worker/store/recording.h"
 
-#include <errno.h>
-#include <limits.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <unistd.h>
-
 void saving_change_clear(struct saving_change *change) {
     memory_free(change->plan);
     buffer_free(&change->report);

@@ -13,8 +13,6 @@
 #include "node/worker/state/progress.h"
 #include "node/worker/store/recording.h"
 
-#include <errno.h>
-
 /* Of a log in memory: so many to the backlog, of sizes between these. */
 #define SAVING_MEMORY_SEGMENTS 4
 #define SAVING_MEMORY_SEGMENT_MIN ((uint64_t)256 * 1024)

@@ -10,7 +10,6 @@
 #include "node/worker/slots/applying.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <time.h>
 
 /* Of the node. */

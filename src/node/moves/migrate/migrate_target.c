@@ -4,7 +4,6 @@
 #include "base/io/tls/tls_transport.h"
 #include "base/logger.h"
 #include "base/memory.h"
-#include "base/numbers.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,6 +1,5 @@
 /* PSYNC and SYNC: what a redis-server that is a replica, or a tool that behaves like one, says
  * last: from here on its socket is a link (redis_links.h). */
-#include "base/numbers.h"
 #include "node/config/parts.h"
 #include "node/replication/feeding/redis_links.h"
 #include "node/replication/following/replica.h"

@@ -10,8 +10,6 @@
 #include "node/snapshot/replication.h"
 #include "node/worker/state/worker.h"
 
-#include <inttypes.h>
-
 #define READ_BYTES ((size_t)16 * 1024)
 
 /* A question of core/replication/quorum.h, as the GETACK that begins at this offset. */

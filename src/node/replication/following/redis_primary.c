@@ -20,8 +20,6 @@
 #include "node/worker/store/recording.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <sys/uio.h>
 
 /* The client that change notes name. */

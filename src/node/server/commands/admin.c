@@ -1,6 +1,5 @@
 /* TIME, LOLWUT, SHUTDOWN, MODULE. */
 #include "base/io/clock.h"
-#include "base/logger.h"
 #include "base/units.h"
 #include "core/commands/redis_version.h"
 #include "node/scripts/long_runs.h"

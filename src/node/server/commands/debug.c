@@ -6,7 +6,6 @@
  */
 #include "base/glob.h"
 #include "base/logger.h"
-#include "base/memory.h"
 #include "core/commands/command_help.h"
 #include "core/store/access.h"
 #include "core/store/cold/cold.h"

@@ -1,6 +1,5 @@
 /* LATENCY: events that took long, and how long commands take. */
 #include "base/io/clock.h"
-#include "base/memory.h"
 #include "node/server/commands/command_info.h"
 #include "node/server/info/info.h"
 #include "node/server/info/latency.h"
