@@ -18,10 +18,8 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sysexits.h>
-#include <time.h>
 
 const char diverged_usage[] =
     "       tarn-log diverged list DIR [SERVER [--user NAME] [TLS]]\n"

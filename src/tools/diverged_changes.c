@@ -4,7 +4,6 @@
 #include "tools/diverged_parts.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 struct diverged_changes *diverged_changes_new(void) {
     struct diverged_changes *changes = memory_alloc_zeroed(sizeof(*changes));
