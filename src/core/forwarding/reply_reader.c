@@ -1,6 +1,7 @@
 #include "core/forwarding/reply_reader.h"
 
 #include "base/memory.h"
+#include "base/numbers.h"
 
 #define LINE_END_BYTES 2
 #define SIMPLE_DIGITS_MAX 4
@@ -197,4 +198,34 @@ enum reply_reader_status reply_reader_take(struct reply_reader *reader, struct s
     collect(reader, begin, at);
     *whole = *reader->collected;
     return reader->values_left == 0 ? REPLY_READER_WHOLE : REPLY_READER_INCOMPLETE;
+}
+
+int64_t reply_take_number(const struct reply *reply, struct reply_mark *at) {
+    const struct buffer *text = &reply->buffer;
+    const char *end =
+        at->at >= text->length ? NULL : memchr(text->bytes + at->at, '\n', text->length - at->at);
+    if (end == NULL) {
+        return 0;
+    }
+    const char *line = text->bytes + at->at;
+    const size_t length = (size_t)(end - line) + 1;
+    int64_t number = 0;
+    at->at += length;
+    return length > 3 && number_parse(span_of(line + 1, length - 3), &number) ? number : 0;
+}
+
+struct span reply_take_string(const struct reply *reply, struct reply_mark *at) {
+    struct reply_mark content = *at;
+    const bool is_string = at->at < reply->buffer.length && (reply->buffer.bytes[at->at] == '$' ||
+                                                             reply->buffer.bytes[at->at] == '=');
+    const int64_t length = reply_take_number(reply, &content);
+    *at = reply_skip(reply, *at);
+    if (!is_string || length <= 0) {
+        return span_of("", 0);
+    }
+    if (at->blocks_count > content.blocks_count) {
+        const struct reply_block *large = &reply->blocks[content.blocks_count];
+        return span_of(large->block->bytes + large->offset, large->length);
+    }
+    return span_of(reply->buffer.bytes + content.at, (size_t)length);
 }

@@ -48,4 +48,12 @@ size_t reply_reader_bytes(const struct reply_reader *reader);
 void reply_reader_trim(struct reply_reader *reader);
 void reply_reader_free(struct reply_reader *reader);
 
+/* ---- the elements of whole replies that are not sealed ---- */
+
+/* Returns the number in the line at *at, such as an integer or an array's count, and moves past the
+ * line. Returns 0 if there is no such number. */
+int64_t reply_take_number(const struct reply *reply, struct reply_mark *at);
+/* Returns the bytes of the string at *at, and moves past it. Any other element counts as empty. */
+struct span reply_take_string(const struct reply *reply, struct reply_mark *at);
+
 #endif

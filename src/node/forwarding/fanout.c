@@ -470,44 +470,13 @@ bool question_has_error(const struct question *question, const char *beginning) 
            span_starts_with(span_of(text.bytes + 1, text.length - 1), span_of_string(beginning));
 }
 
-int64_t question_take_number(const struct question *question, struct reply_mark *at) {
-    const struct buffer *text = &question->answer.buffer;
-    const char *end =
-        at->at >= text->length ? NULL : memchr(text->bytes + at->at, '\n', text->length - at->at);
-    if (end == NULL) {
-        return 0;
-    }
-    const char *line = text->bytes + at->at;
-    const size_t length = (size_t)(end - line) + 1;
-    int64_t number = 0;
-    at->at += length;
-    return length > 3 && number_parse(span_of(line + 1, length - 3), &number) ? number : 0;
-}
-
 struct span question_text(const struct question *question) {
     const size_t prefix = strlen("txt:");
     if (!question_has_value(question)) {
         return span_of("", 0);
     }
-    const struct span text = question_take_string(question, &(struct reply_mark){.at = 0});
+    const struct span text = reply_take_string(&question->answer, &(struct reply_mark){.at = 0});
     return question->answer.buffer.bytes[0] == '=' && text.length >= prefix
                ? span_of(text.bytes + prefix, text.length - prefix)
                : text;
-}
-
-struct span question_take_string(const struct question *question, struct reply_mark *at) {
-    const struct reply *answer = &question->answer;
-    struct reply_mark content = *at;
-    const bool is_string = at->at < answer->buffer.length && (answer->buffer.bytes[at->at] == '$' ||
-                                                              answer->buffer.bytes[at->at] == '=');
-    const int64_t length = question_take_number(question, &content);
-    *at = reply_skip(answer, *at);
-    if (!is_string || length <= 0) {
-        return span_of("", 0);
-    }
-    if (at->blocks_count > content.blocks_count) {
-        const struct reply_block *large = &answer->blocks[content.blocks_count];
-        return span_of(large->block->bytes + large->offset, large->length);
-    }
-    return span_of(answer->buffer.bytes + content.at, (size_t)length);
 }

@@ -142,11 +142,6 @@ bool question_has_error(const struct question *question, const char *beginning);
 static inline bool question_has_value(const struct question *question) {
     return question->state == QUESTION_ANSWERED && !question_has_error(question, "");
 }
-/* Returns the number in the line at *at, such as an integer or an array's count, and moves behind
- * the line. Returns 0 if there is no such number. */
-int64_t question_take_number(const struct question *question, struct reply_mark *at);
-/* Returns the bytes of the string at *at, and moves behind the string. */
-struct span question_take_string(const struct question *question, struct reply_mark *at);
 /* Returns the text of an answer such as that of INFO, in either protocol. Empty without one. */
 struct span question_text(const struct question *question);
 

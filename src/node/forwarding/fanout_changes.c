@@ -323,7 +323,7 @@ static void lastsave_step(struct fanout *fanout) {
             end_partial_lastsave(fanout);
             return;
         }
-        const int64_t saved = question_take_number(question, &(struct reply_mark){.at = 0});
+        const int64_t saved = reply_take_number(&question->answer, &(struct reply_mark){.at = 0});
         earliest = saved < earliest ? saved : earliest;
     }
     reply_integer(fanout_reply(fanout), earliest);
@@ -336,9 +336,9 @@ static bool runs_function(const struct question *question) {
         return false;
     }
     struct reply_mark at = {.at = 0};
-    question_take_number(question, &at);
-    question_take_string(question, &at);
-    return question_take_number(question, &at) > 0;
+    reply_take_number(&question->answer, &at);
+    reply_take_string(&question->answer, &at);
+    return reply_take_number(&question->answer, &at) > 0;
 }
 
 /* Answers FUNCTION STATS for a primary that is running a function, else for that of the anchor.

@@ -58,7 +58,8 @@ static void append_sums(const struct fanout *fanout, struct buffer *text) {
     for (; fanout->questions[shards].is_for_shard; shards++) {
         const struct question *question = &fanout->questions[shards];
         if (question_has_value(question)) {
-            add_section(sums, count, question_take_string(question, &(struct reply_mark){.at = 0}));
+            add_section(sums, count,
+                        reply_take_string(&question->answer, &(struct reply_mark){.at = 0}));
         } else {
             missing++;
         }

@@ -62,7 +62,7 @@ static bool gather(struct fanout *fanout) {
 static int64_t sum_of(const struct fanout *fanout) {
     int64_t sum = 0;
     for (uint32_t i = 0; i < fanout->questions_count; i++) {
-        sum += question_take_number(&fanout->questions[i], &(struct reply_mark){.at = 0});
+        sum += reply_take_number(&fanout->questions[i].answer, &(struct reply_mark){.at = 0});
     }
     return sum;
 }
@@ -85,7 +85,7 @@ static void keys_step(struct fanout *fanout) {
     for (uint32_t i = 0; i < fanout->questions_count; i++) {
         struct question *question = &fanout->questions[i];
         struct reply_mark first = {.at = 0};
-        question_take_number(question, &first);
+        reply_take_number(&question->answer, &first);
         reply_append_part(reply, &question->answer, first, reply_mark_here(&question->answer));
     }
     fanout_end(fanout);

@@ -119,7 +119,7 @@ static void add_counts(struct stretch *stretch, const struct question *question)
     struct reply_mark at = {.at = 0};
     for (uint32_t i = 0; i < stretch->count; i++) {
         if (stretch->messages[i].first == i) {
-            stretch->messages[i].receivers += (uint32_t)question_take_number(question, &at);
+            stretch->messages[i].receivers += (uint32_t)reply_take_number(&question->answer, &at);
         }
     }
 }

@@ -47,8 +47,9 @@ static size_t collect_names(const struct fanout *fanout, struct buffer *names) {
         struct reply_mark at = {.at = 0};
         const bool is_list =
             question_has_value(question) && question->answer.buffer.bytes[0] == '*';
-        for (int64_t left = is_list ? question_take_number(question, &at) : 0; left > 0; left--) {
-            const struct span name = question_take_string(question, &at);
+        for (int64_t left = is_list ? reply_take_number(&question->answer, &at) : 0; left > 0;
+             left--) {
+            const struct span name = reply_take_string(&question->answer, &at);
             buffer_append(names, &name, sizeof(name));
         }
     }
@@ -102,10 +103,10 @@ static void numsub_step(struct fanout *fanout) {
     for (uint32_t i = 0; i < fanout->questions_count; i++) {
         const struct question *question = &fanout->questions[i];
         struct reply_mark at = {.at = 0};
-        question_take_number(question, &at);
+        reply_take_number(&question->answer, &at);
         for (uint32_t arg = 2; question_has_value(question) && arg < command.args_count; arg++) {
-            question_take_string(question, &at);
-            sums[arg] += question_take_number(question, &at);
+            reply_take_string(&question->answer, &at);
+            sums[arg] += reply_take_number(&question->answer, &at);
         }
     }
     struct reply *reply = fanout_reply(fanout);

@@ -99,7 +99,7 @@ static int64_t enter(const struct question *question, struct reply_mark *at) {
     if (type != '*' && type != '%') {
         return 0;
     }
-    return larger(question_take_number(question, at), 0) * (type == '%' ? 2 : 1);
+    return larger(reply_take_number(&question->answer, at), 0) * (type == '%' ? 2 : 1);
 }
 
 /* ---- HOTKEYS GET ---- */
@@ -138,7 +138,7 @@ static int64_t enter_fields(const struct question *question, struct reply_mark *
 /* Moves to the value of a field in a node's report. Returns false if the report lacks the field. */
 static bool find_field(const struct question *question, struct span name, struct reply_mark *at) {
     for (int64_t left = enter_fields(question, at); left > 0; left--) {
-        if (span_equal(question_take_string(question, at), name)) {
+        if (span_equal(reply_take_string(&question->answer, at), name)) {
             return true;
         }
         *at = reply_skip(&question->answer, *at);
@@ -157,7 +157,7 @@ static void reply_hot_number(struct fanout *fanout, struct span name) {
         if (!find_field(&fanout->questions[i], name, &at)) {
             continue;
         }
-        const int64_t value = question_take_number(&fanout->questions[i], &at);
+        const int64_t value = reply_take_number(&fanout->questions[i].answer, &at);
         if (is_start) {
             merged = value < merged ? value : merged;
         } else {
@@ -180,8 +180,8 @@ static void reply_hot_keys(struct fanout *fanout, struct span name) {
         const int64_t count = find_field(question, name, &at) ? enter(question, &at) / 2 : 0;
         wanted = larger(wanted, count);
         for (int64_t j = 0; j < count; j++) {
-            struct measurement key = {.name = question_take_string(question, &at)};
-            key.value = question_take_number(question, &at);
+            struct measurement key = {.name = reply_take_string(&question->answer, &at)};
+            key.value = reply_take_number(&question->answer, &at);
             add(&keys, key);
         }
     }
@@ -220,7 +220,7 @@ static void hot_keys_step(struct fanout *fanout) {
     reply_array(reply, 1);
     reply_map(reply, (size_t)count);
     for (; count > 0; count--) {
-        const struct span name = question_take_string(first, &at);
+        const struct span name = reply_take_string(&first->answer, &at);
         reply_bulk(reply, name);
         if (type_at(first, at) == ':') {
             reply_hot_number(fanout, name);
@@ -250,11 +250,11 @@ static struct measurements merge_samples(const struct fanout *fanout) {
             struct reply_mark at = next;
             next = reply_skip(&question->answer, next);
             const bool has_name = enter(question, &at) > 2;
-            struct measurement sample = {.name = has_name ? question_take_string(question, &at)
-                                                          : span_of("", 0)};
-            sample.key = question_take_number(question, &at);
-            sample.value = question_take_number(question, &at);
-            sample.peak = has_name ? question_take_number(question, &at) : 0;
+            struct measurement sample = {
+                .name = has_name ? reply_take_string(&question->answer, &at) : span_of("", 0)};
+            sample.key = reply_take_number(&question->answer, &at);
+            sample.value = reply_take_number(&question->answer, &at);
+            sample.peak = has_name ? reply_take_number(&question->answer, &at) : 0;
             add(&samples, sample);
         }
     }
@@ -311,20 +311,20 @@ static void history_step(struct fanout *fanout) {
 static void add_buckets(const struct question *question, struct measurements *buckets) {
     struct reply_mark next = {.at = 0};
     for (int64_t commands = enter(question, &next) / 2; commands > 0; commands--) {
-        const struct span name = question_take_string(question, &next);
+        const struct span name = reply_take_string(&question->answer, &next);
         struct reply_mark at = next;
         next = reply_skip(&question->answer, next);
         if (enter(question, &at) < 4) {
             continue;
         }
-        question_take_string(question, &at); /* "calls" */
+        reply_take_string(&question->answer, &at); /* "calls" */
         add(buckets,
-            (struct measurement){.name = name, .value = question_take_number(question, &at)});
-        question_take_string(question, &at); /* "histogram_usec" */
+            (struct measurement){.name = name, .value = reply_take_number(&question->answer, &at)});
+        reply_take_string(&question->answer, &at); /* "histogram_usec" */
         int64_t below = 0;
         for (int64_t left = enter(question, &at) / 2; left > 0; left--) {
-            const int64_t bound_us = question_take_number(question, &at);
-            const int64_t calls = question_take_number(question, &at);
+            const int64_t bound_us = reply_take_number(&question->answer, &at);
+            const int64_t calls = reply_take_number(&question->answer, &at);
             add(buckets,
                 (struct measurement){.name = name, .key = bound_us, .value = calls - below});
             below = calls;

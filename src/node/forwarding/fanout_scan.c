@@ -84,11 +84,11 @@ static bool take_hop(struct fanout *fanout, const struct question *question) {
     const struct map_slot *from = slot_of(fanout);
     struct cluster_cursor next;
     struct reply_mark at = {.at = 0};
-    question_take_number(question, &at);
-    const struct span cursor = question_take_string(question, &at);
+    reply_take_number(&question->answer, &at);
+    const struct span cursor = reply_take_string(&question->answer, &at);
     scan_cursor_parse(cursor, &scan->cursor);
     scan_cursor_parse_spread(cursor, &next);
-    scan->keys_count += question_take_number(question, &at);
+    scan->keys_count += reply_take_number(&question->answer, &at);
     reply_append_part(&scan->keys, &question->answer, at, reply_mark_here(&question->answer));
     scan->hops++;
     scan->asks = false;

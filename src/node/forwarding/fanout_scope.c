@@ -90,7 +90,7 @@ static int64_t sum_of(const struct fanout *fanout) {
         const struct question *question = &fanout->questions[i];
         if (question_has_value(question)) {
             const char type = question->answer.buffer.bytes[0];
-            sum += type == ':' ? question_take_number(question, &(struct reply_mark){.at = 0})
+            sum += type == ':' ? reply_take_number(&question->answer, &(struct reply_mark){.at = 0})
                                : type == '+';
         }
     }
@@ -262,15 +262,15 @@ static void collect_entries(const struct question *question, struct buffer *entr
     if (!question_has_value(question) || question->answer.buffer.bytes[0] != '*') {
         return;
     }
-    for (int64_t left = question_take_number(question, &at); left > 0; left--) {
+    for (int64_t left = reply_take_number(&question->answer, &at); left > 0; left--) {
         struct log_entry entry = {.answer = &question->answer,
                                   .end = reply_skip(&question->answer, at)};
-        entry.fields_count = question_take_number(question, &at);
-        entry.id = question_take_number(question, &at);
+        entry.fields_count = reply_take_number(&question->answer, &at);
+        entry.id = reply_take_number(&question->answer, &at);
         entry.begin = at;
         /* Version 0.2.0 numbers its entries from 0, and knows their time only in seconds. */
         const int64_t second_us =
-            (uint32_t)question_take_number(question, &at) * (int64_t)US_PER_SECOND;
+            (uint32_t)reply_take_number(&question->answer, &at) * (int64_t)US_PER_SECOND;
         entry.id = entry.id < second_us ? second_us + entry.id % US_PER_SECOND : entry.id;
         if (at.at <= entry.end.at) {
             buffer_append(entries, &entry, sizeof(entry));

@@ -91,10 +91,10 @@ static void take_counts(struct fanout *fanout, struct wait *wait, const struct q
     struct reply_mark at = {.at = 0};
     int64_t count = 0;
     if (wait->first == COUNT_LOCAL) {
-        question_take_number(question, &at);
+        reply_take_number(&question->answer, &at);
     }
     for (enum count i = wait->first; i < COUNTS; i++) {
-        count = question_take_number(question, &at);
+        count = reply_take_number(&question->answer, &at);
         wait->lowest[i] = count < wait->lowest[i] ? count : wait->lowest[i];
         wait->is_over |= count < wait->wanted[i];
     }

@@ -92,7 +92,8 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
         stretch_plan_take_answer(&reads->plan.legs[find_leg(reads, inlet)], reply);
     } else {
         struct reply_mark at = {.at = 0};
-        reads->verdict = reply->buffer.bytes[0] == ':' ? (uint32_t)plan_take_line(reply, &at) : 0;
+        reads->verdict =
+            reply->buffer.bytes[0] == ':' ? (uint32_t)reply_take_number(reply, &at) : 0;
     }
 }
 

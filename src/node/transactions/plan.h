@@ -114,8 +114,6 @@ void plan_cut(struct plan *plan, struct plan_command *command);
 /* Empties all parts, for another round under the same pins. */
 void plan_clear_parts(struct plan *plan);
 
-/* Moves behind the line at the mark, and returns the line's number, or 0. */
-int64_t plan_take_line(const struct reply *reply, struct reply_mark *at);
 /* Keeps the shard's reply to the part's queue, which is an array. */
 void plan_take_answers(struct plan_part *part, const struct reply *reply);
 /* Takes the reply to the part's next command with is_taken, and returns its first byte. The bytes

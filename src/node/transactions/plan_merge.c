@@ -1,6 +1,7 @@
 /* How the reply of a command is made of the replies to its pieces. */
 #include "base/memory.h"
 #include "core/forwarding/message_batch.h"
+#include "core/forwarding/reply_reader.h"
 #include "node/transactions/plan.h"
 #include "node/worker/pubsub/monitor.h"
 
@@ -11,24 +12,12 @@ struct piece {
     struct reply_mark end;
 };
 
-int64_t plan_take_line(const struct reply *reply, struct reply_mark *at) {
-    const char *line = reply->buffer.bytes + at->at;
-    const char *end =
-        at->at >= reply->buffer.length ? NULL : memchr(line, '\r', reply->buffer.length - at->at);
-    int64_t number = 0;
-    if (end != NULL) {
-        at->at += (size_t)(end - line) + 2;
-        number = number_parse(span_of(line + 1, (size_t)(end - line) - 1), &number) ? number : 0;
-    }
-    return number;
-}
-
 void plan_take_answers(struct plan_part *part, const struct reply *reply) {
     reply_clear(&part->answers);
     reply_append(&part->answers, reply);
     part->next = (struct reply_mark){.at = 0};
     part->taken = 0;
-    plan_take_line(&part->answers, &part->next);
+    reply_take_number(&part->answers, &part->next);
 }
 
 /* Takes the part's next reply that is a piece. */
@@ -54,15 +43,8 @@ static void append_piece(struct reply *out, const struct piece *piece) {
 char plan_take_string(struct plan_part *part, struct buffer *out) {
     struct piece piece = take_piece(part);
     const char type = first_byte_of(&piece);
-    const int64_t length = plan_take_line(piece.answers, &piece.begin);
-    if (type == '$' && length > 0 && out != NULL) {
-        const struct reply_block *block = piece.begin.blocks_count < piece.end.blocks_count
-                                              ? &piece.answers->blocks[piece.begin.blocks_count]
-                                              : NULL;
-        buffer_append(out,
-                      block != NULL ? block->block->bytes + block->offset
-                                    : piece.answers->buffer.bytes + piece.begin.at,
-                      (size_t)length);
+    if (type == '$' && out != NULL) {
+        buffer_append_span(out, reply_take_string(piece.answers, &piece.begin));
     }
     return type;
 }
@@ -85,7 +67,7 @@ static void merge_streams(struct plan *plan, const struct plan_command *planned,
         struct piece piece = take_piece(part_of_piece(plan, planned, i));
         if (first_byte_of(&piece) == '-') {
             error = error.answers == NULL ? piece : error;
-        } else if (plan_take_line(piece.answers, &piece.begin) > 0) {
+        } else if (reply_take_number(piece.answers, &piece.begin) > 0) {
             append_piece(out, &piece);
             count++;
         }
@@ -106,7 +88,7 @@ static void merge_values(const struct plan *plan, const struct plan_command *pla
     const struct queued_command *command = &planned->command;
     for (uint32_t i = 0; i < plan->parts_count; i++) {
         if (pieces[i].answers != NULL) {
-            plan_take_line(pieces[i].answers, &pieces[i].begin);
+            reply_take_number(pieces[i].answers, &pieces[i].begin);
         }
     }
     const uint32_t end = plan_keys_end(command);
@@ -126,7 +108,8 @@ static void merge_counts(const struct plan *plan, enum merge merge, struct piece
                          struct reply *out) {
     int64_t sum = 0;
     for (uint32_t i = 0; i < plan->parts_count; i++) {
-        sum += pieces[i].answers == NULL ? 0 : plan_take_line(pieces[i].answers, &pieces[i].begin);
+        sum +=
+            pieces[i].answers == NULL ? 0 : reply_take_number(pieces[i].answers, &pieces[i].begin);
     }
     reply_header(out, merge == MERGE_SUM ? ':' : '*', sum);
     for (uint32_t i = 0; i < plan->parts_count; i++) {

@@ -193,7 +193,7 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
     struct reply_mark at = reply_mark_here(answers);
     reply_append(answers, reply);
     if (has_values) {
-        plan_take_line(answers, &at);
+        reply_take_number(answers, &at);
     }
     while (leg->count > 0 && scatter->shares[leg->first].request == request) {
         struct share *share = &scatter->shares[leg->first];
@@ -436,8 +436,9 @@ static void merge(const struct scatter *scatter, const struct share *shares, uin
             chosen = &shares[i];
             break;
         }
-        sum +=
-            cut->merge == MERGE_SUM && at.at != shares[i].end.at ? plan_take_line(answers, &at) : 0;
+        sum += cut->merge == MERGE_SUM && at.at != shares[i].end.at
+                   ? reply_take_number(answers, &at)
+                   : 0;
     }
     if (chosen != NULL) {
         reply_append_part(out, answers, chosen->begin, chosen->end);

@@ -32,16 +32,8 @@ static inline void step_add_keep(struct inlet *inlet) {
 
 /* The bytes of a reply that is one bulk string. Empty for any other reply. */
 static inline struct span step_bytes_of(const struct reply *reply) {
-    const struct span text = buffer_span(&reply->buffer);
-    if (text.bytes[0] != '$' || text.bytes[1] == '-') {
-        return span_of("", 0);
-    }
-    if (reply->blocks_count != 0) {
-        return span_of(reply->blocks[0].block->bytes + reply->blocks[0].offset,
-                       reply->blocks[0].length);
-    }
-    const char *begin = (const char *)memchr(text.bytes, '\n', text.length) + 1;
-    return span_of(begin, text.length - (size_t)(begin - text.bytes) - 2);
+    struct reply_mark at = {.at = 0};
+    return reply->buffer.bytes[0] == '$' ? reply_take_string(reply, &at) : span_of("", 0);
 }
 
 #endif

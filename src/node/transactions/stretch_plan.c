@@ -247,7 +247,7 @@ static bool open_shares(struct stretch_plan *plan, uint32_t index, int64_t *sum,
         }
         const struct reply_mark end = open_answer(leg);
         if (leg->answers.buffer.bytes[leg->next.at] != '-') {
-            *sum += plan_take_line(&leg->answers, &leg->next);
+            *sum += reply_take_number(&leg->answers, &leg->next);
         } else if (!has_failed) {
             reply_append_part(out, &leg->answers, leg->next, end);
             has_failed = true;

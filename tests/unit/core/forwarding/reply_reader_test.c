@@ -132,6 +132,31 @@ START_TEST(bytes_that_are_no_reply_are_refused) {
 }
 END_TEST
 
+START_TEST(numbers_and_strings_are_taken_in_order_and_other_elements_are_passed) {
+    struct block *block = block_try_new(BLOCK_BYTES_MIN);
+    block->length = BLOCK_BYTES_MIN;
+    struct reply reply;
+    reply_init(&reply, 2);
+    reply_array(&reply, 5);
+    reply_bulk_block(&reply, block, 0, BLOCK_BYTES_MIN);
+    reply_bulk_string(&reply, "a\r\nb");
+    reply_array(&reply, 1);
+    reply_integer(&reply, 1);
+    reply_null(&reply);
+    reply_integer(&reply, -7);
+    struct reply_mark at = {.at = 0};
+    ck_assert_int_eq(reply_take_number(&reply, &at), 5);
+    ck_assert_ptr_eq(reply_take_string(&reply, &at).bytes, block->bytes);
+    ck_assert(span_equal(reply_take_string(&reply, &at), span_of_string("a\r\nb")));
+    ck_assert_uint_eq(reply_take_string(&reply, &at).length, 0);
+    ck_assert_uint_eq(reply_take_string(&reply, &at).length, 0);
+    ck_assert_int_eq(reply_take_number(&reply, &at), -7);
+    ck_assert_int_eq(reply_take_number(&reply, &at), 0);
+    reply_free(&reply);
+    block_release(block);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         each_kind_of_reply_ends_in_its_place_however_it_is_cut,
@@ -139,6 +164,7 @@ int main(void) {
         a_long_array_is_collected_in_blocks_unless_it_is_a_push,
         an_unfinished_string_counts_in_full_and_a_whole_reply_is_not_copied,
         bytes_that_are_no_reply_are_refused,
+        numbers_and_strings_are_taken_in_order_and_other_elements_are_passed,
     };
     return unit_run(unit_suite("reply_reader", tests, UNIT_COUNT(tests)));
 }
