@@ -81,13 +81,6 @@ bool transaction_queue(struct transaction *transaction, const struct queued_comm
     return true;
 }
 
-void transaction_refold(struct transaction *transaction) {
-    transaction->needs = (struct needs){0};
-    for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        needs_add(&transaction->needs, &transaction->commands[i]);
-    }
-}
-
 /* Returns the index of the watched keys: a hash table with linear probing, which follows the array
  * in the same allocation. A cell holds a position in the array plus one, or 0 if it is free. */
 static uint32_t *watched_index(const struct transaction *transaction) {

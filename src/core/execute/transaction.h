@@ -54,8 +54,6 @@ void transaction_free(struct transaction *transaction);
 
 /* Copies a command to the queue's end. False: there is no memory for it. */
 bool transaction_queue(struct transaction *transaction, const struct queued_command *command);
-/* Computes `needs` again. The caller must do so after it has replaced queued commands. */
-void transaction_refold(struct transaction *transaction);
 /* Forgets the queue and closes; watched keys stay for the caller to drop. */
 void transaction_close(struct transaction *transaction);
 

@@ -426,26 +426,9 @@ void cluster_run(struct session *session, cluster_planner planner) {
     question_ask(session_node(session)->server->seat, question);
 }
 
-/* EXEC asks for all that its commands want at once, before it runs them. */
-struct blocked *cluster_plan_queue(struct worker *worker, struct connection *connection) {
-    const struct transaction *transaction = connection->transaction;
-    struct cluster_question *question = question_new(worker, transaction->commands_count);
-    for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        const struct queued_command *queued = &transaction->commands[i];
-        cluster_planner planner = cluster_planner_of(queued);
-        /* At a standalone port, EXEC refuses each CLUSTER command when its turn comes. */
-        if (planner != NULL && !connection_sees_one_server(connection)) {
-            question_add(question, planner, queued->args, queued->args_count);
-        }
-    }
-    question_ask(worker->node->server->seat, question);
-    return &question->blocked;
-}
-
-struct blocked *cluster_plan_overrides(struct worker *worker, const struct cluster_batch *batch) {
-    struct cluster_question *question = question_new(worker, batch->count);
-    question->changes_overrides = true;
-    question->is_local = (batch->connection->flags & (CONNECTION_LOCAL | CONNECTION_UNIX)) != 0;
+/* Asks for all that the batch's commands want at once, and returns the wait for the outcome. */
+static struct blocked *ask_batch(struct cluster_question *question,
+                                 const struct cluster_batch *batch) {
     for (uint32_t i = 0; i < batch->count; i++) {
         const struct queued_command *command = &batch->commands[i];
         cluster_planner planner = batch->planner_of(batch->connection, command);
@@ -453,8 +436,29 @@ struct blocked *cluster_plan_overrides(struct worker *worker, const struct clust
             question_add(question, planner, command->args, command->args_count);
         }
     }
-    question_ask(worker->node->server->seat, question);
+    question_ask(question->worker->node->server->seat, question);
     return &question->blocked;
+}
+
+/* At a standalone port, EXEC refuses each CLUSTER command when its turn comes. */
+static cluster_planner planner_of_queued(const struct connection *connection,
+                                         const struct queued_command *command) {
+    return connection_sees_one_server(connection) ? NULL : cluster_planner_of(command);
+}
+
+struct blocked *cluster_plan_queue(struct worker *worker, struct connection *connection) {
+    const struct cluster_batch batch = {.connection = connection,
+                                        .commands = connection->transaction->commands,
+                                        .count = connection->transaction->commands_count,
+                                        .planner_of = planner_of_queued};
+    return ask_batch(question_new(worker, batch.count), &batch);
+}
+
+struct blocked *cluster_plan_overrides(struct worker *worker, const struct cluster_batch *batch) {
+    struct cluster_question *question = question_new(worker, batch->count);
+    question->changes_overrides = true;
+    question->is_local = (batch->connection->flags & (CONNECTION_LOCAL | CONNECTION_UNIX)) != 0;
+    return ask_batch(question, batch);
 }
 
 bool cluster_plan_reply(struct blocked *plan, struct reply *reply) {

@@ -20,10 +20,11 @@
 
 /* Whether keys are watched elsewhere than in this inlet. Then the transaction is marked as lost. */
 bool forwarded_exec_has_lost_watch(const struct inlet *inlet);
-/* Adds MULTI, the queue and EXEC to the flight. */
+/* Adds MULTI, the queue and EXEC to the flight. With attempt.needs_scripts, the text of each script
+ * precedes its command. */
 void forwarded_exec_add(struct inlet *inlet, const struct queued_command *exec);
-/* Adds the texts of the scripts that a command, or the queue of EXEC, names by their SHA-1. */
-void forwarded_exec_add_scripts(struct inlet *inlet, const struct queued_command *command);
+/* Adds the text of the command's script, if the command is EVALSHA and this node has the text. */
+void forwarded_exec_add_script(struct inlet *inlet, const struct queued_command *command);
 
 /* Takes the owner's reply to a queued command. */
 void forwarded_exec_take_queued(struct connection *connection, const struct reply *reply);
@@ -34,12 +35,13 @@ bool forwarded_exec_take_reply(struct inlet *inlet, const struct request *reques
 /* The client watches the key, and perhaps others, in the inlet with this number. */
 void forwarded_exec_note_watch(struct connection *connection, uint32_t inlet, struct span key);
 /* Other nodes have run the queue, but for commands that the front is still to run. Returns the
- * place for the replies that are there, in their order. */
+ * place for the replies that are there, in their order. The caller must then pass each queued
+ * command to forwarded_exec_requeue(). */
 struct reply *forwarded_exec_begin_answers(struct connection *connection);
-/* A queued command has its reply there. It loses its arguments, and becomes ECHO, which needs no
- * store. */
-void forwarded_exec_mark_answered(const struct connection *connection,
-                                  struct queued_command *queued);
+/* Adds a queued command to the needs of the run at the front. A command whose reply is already
+ * there loses its arguments, and becomes ECHO, which needs no store. */
+void forwarded_exec_requeue(const struct connection *connection, struct queued_command *queued,
+                            bool is_answered);
 /* The owner has not run EXEC. */
 void forwarded_exec_refused(struct connection *connection, enum flight_refusal refusal);
 

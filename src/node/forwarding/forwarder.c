@@ -627,7 +627,7 @@ static void send_flight(struct inlet *inlet, uint16_t shard, unsigned mode) {
         add_delegation(inlet);
     }
     if (UNLIKELY(attempt->needs_scripts)) {
-        forwarded_exec_add_scripts(inlet, &command);
+        forwarded_exec_add_script(inlet, &command);
     }
     if (UNLIKELY(is_caching)) {
         inlet_add_word(inlet, TUNNEL_CACHING, 0);

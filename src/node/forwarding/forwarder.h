@@ -62,6 +62,7 @@ struct forwarder {
     struct attempt attempt;
     struct flight_owner owner; /* for flight_note_owner(); a flight can outlast its attempt */
     struct standing *standing; /* standing.h, or NULL */
+    bool exec_needs_front;     /* the EXEC in flight has commands for this node, too */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
     bool repeats_over_shards;  /* several shards have run that EXEC, unseen by monitors */
     bool is_dismissed;         /* a request has failed, and the client must go: dismissal.h */

@@ -495,15 +495,12 @@ static bool answer_exec(struct crossing *crossing) {
             }
             plan_merge_messages(plan, i, &transaction->messages);
         }
-    }
-    for (uint32_t i = 0; needs_front && i < plan->commands_count; i++) {
-        if (plan->commands[i].merge != MERGE_FRONT) {
-            forwarded_exec_mark_answered(connection, &transaction->commands[i]);
+        if (needs_front) {
+            forwarded_exec_requeue(connection, &transaction->commands[i],
+                                   plan->commands[i].merge != MERGE_FRONT);
         }
     }
-    if (needs_front) {
-        transaction_refold(transaction);
-    } else {
+    if (!needs_front) {
         struct span messages = buffer_span(&transaction->messages);
         returned_messages_pass(connection->home, connection, &messages, MESSAGE_BATCH_ALL);
         transaction_drop(connection->home, connection);

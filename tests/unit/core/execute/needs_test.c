@@ -149,18 +149,6 @@ START_TEST(reads_and_shared_values_take_no_log_buffer) {
 }
 END_TEST
 
-START_TEST(a_replaced_command_no_longer_counts_after_a_refold) {
-    struct transaction transaction;
-    transaction_init(&transaction);
-    queue(&transaction, SET, "a");
-    transaction.commands[0].command = &entries[GET];
-    transaction_refold(&transaction);
-    ck_assert_uint_eq(transaction.needs.access, 0);
-    ck_assert_uint_eq(needs_flags(&transaction.needs), COMMAND_READONLY);
-    transaction_free(&transaction);
-}
-END_TEST
-
 /* Database 16 does not exist, and in a cluster only some clients may select database 3. */
 START_TEST(a_walk_follows_each_select_that_will_succeed) {
     static struct keyspace keyspace = {.database_count = 16, .is_in_cluster = true};
@@ -217,7 +205,6 @@ int main(void) {
         only_writes_can_take_a_rule_from_a_queue,
         the_flags_of_a_script_are_left_to_exec,
         reads_and_shared_values_take_no_log_buffer,
-        a_replaced_command_no_longer_counts_after_a_refold,
     };
     Suite *suite = unit_suite("needs", tests, UNIT_COUNT(tests));
     TCase *walks = tcase_create("walks");
