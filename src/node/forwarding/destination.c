@@ -53,12 +53,18 @@ static void add_all_slots(struct search *search) {
     }
 }
 
-bool destination_swaps_spread(const struct connection *connection,
-                              const struct queued_command *command) {
+bool destination_needs_all_slots(const struct connection *connection, uint32_t database,
+                                 const struct queued_command *command) {
     const struct cluster *cluster = connection->home->node->cluster;
+    const struct command *row = command->command->command;
     uint32_t named[2];
-    return databases_named(connection, command, named) == 2 && named[0] != named[1] &&
-           !(cluster_keeps_whole(cluster, named[0]) && cluster_keeps_whole(cluster, named[1]));
+    if (UNLIKELY(row->databases.first != 0) && databases_named(connection, command, named) == 2 &&
+        named[0] != named[1] &&
+        !(cluster_keeps_whole(cluster, named[0]) && cluster_keeps_whole(cluster, named[1]))) {
+        return true;
+    }
+    return needs_whole_database(row) &&
+           ((row->rules & RULE_FLUSHES_ALL) != 0 || !cluster_keeps_whole(cluster, database));
 }
 
 bool destination_finds_keys(const struct connection *connection, uint32_t database,
@@ -88,19 +94,14 @@ bool destination_finds_keys(const struct connection *connection, uint32_t databa
  * be found needs nothing. */
 static void add_command(struct search *search, uint32_t database,
                         const struct queued_command *command) {
-    const struct command *row = command->command->command;
     if (destination_finds_keys(search->connection, database, command)) {
         search->found.kind = DESTINATION_SHARDS;
-    } else if (UNLIKELY(row->databases.first != 0) &&
-               destination_swaps_spread(search->connection, command)) {
+    } else if (destination_needs_all_slots(search->connection, database, command)) {
         add_all_slots(search);
-    } else if (!needs_whole_database(row)) {
-        cluster_each_owning_slot(search->connection, database, command, add_slot, search);
-    } else if ((row->rules & RULE_FLUSHES_ALL) == 0 &&
-               cluster_keeps_whole(search->cluster, database)) {
+    } else if (needs_whole_database(command->command->command)) {
         add_slot(search, SLOT_ANCHOR);
     } else {
-        add_all_slots(search);
+        cluster_each_owning_slot(search->connection, database, command, add_slot, search);
     }
 }
 

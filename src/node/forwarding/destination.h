@@ -53,9 +53,9 @@ enum queued_place {
 };
 enum queued_place destination_of_queued(const struct command_entry *entry);
 
-/* Whether the command is SWAPDB of a spread database with another database. */
-bool destination_swaps_spread(const struct connection *connection,
-                              const struct queued_command *command);
+/* Whether the command is about all keys of a sharded database, or swaps such a database. */
+bool destination_needs_all_slots(const struct connection *connection, uint32_t database,
+                                 const struct queued_command *command);
 /* Whether the command reads keys that it does not name, and that may be on any shard: SORT with a
  * pattern. */
 bool destination_finds_keys(const struct connection *connection, uint32_t database,

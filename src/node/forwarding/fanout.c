@@ -330,6 +330,7 @@ static void release(struct connection *connection) {
     if (fanout->kind->release != NULL) {
         fanout->kind->release(fanout);
     }
+    memory_free(fanout->own);
     free_questions(fanout);
     remote_operation_end(connection, &fanout->operation);
     memory_free(fanout);
@@ -413,11 +414,6 @@ void fanout_run_here(struct fanout *fanout) {
     leave(fanout);
 }
 
-void fanout_end_with(struct fanout *fanout, const struct question *question) {
-    reply_append(fanout_reply(fanout), &question->answer);
-    fanout_end(fanout);
-}
-
 void fanout_describe(struct fanout *fanout, const struct question *question, struct buffer *text) {
     const struct forward_link *link = link_of(fanout, question);
     const struct buffer *answer = &question->answer.buffer;
@@ -441,8 +437,13 @@ void fanout_describe(struct fanout *fanout, const struct question *question, str
     }
 }
 
-void fanout_fail(struct fanout *fanout, const struct question *question) {
+void fanout_end_with(struct fanout *fanout, const struct question *question) {
     struct connection *connection = fanout->connection;
+    if (question->state == QUESTION_ANSWERED) {
+        reply_append(fanout_reply(fanout), &question->answer);
+        fanout_end(fanout);
+        return;
+    }
     if (question->state == QUESTION_UNKNOWN) {
         forwarding_for(fanout)->figures.closed_clients++;
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;

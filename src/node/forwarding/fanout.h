@@ -47,7 +47,7 @@ struct fanout;
 
 struct fanout_kind {
     void (*step)(struct fanout *fanout);
-    /* Frees fanout.own. May be NULL. */
+    /* Frees the memory that fanout.own refers to. May be NULL. */
     void (*release)(struct fanout *fanout);
 };
 
@@ -63,7 +63,7 @@ struct fanout {
     int64_t due_ms;         /* other nodes are not waited for beyond this time; 0: no limit */
     int64_t logged_from_us; /* when it began if this node logs it as slow, else 0 */
     uint32_t stage;         /* the kind's own, as the next one; 0 at first */
-    void *own;
+    void *own;              /* freed with the fanout */
     bool is_abandoned;      /* the client has disconnected, so no question is retried */
     bool is_unblocked;      /* CLIENT UNBLOCK has named the client: no further wait begins */
     bool has_reply;         /* the client's reply has begun ... */
@@ -125,11 +125,9 @@ void fanout_end(struct fanout *fanout);
 /* Frees the fanout without a reply. The request is routed again, so the caller has marked it to run
  * on this node, or has removed its reason for a fanout. */
 void fanout_run_here(struct fanout *fanout);
-/* Ends the request with the question's answer. */
+/* Ends the request with the question's answer. If the question has not run, the reply is an error
+ * that names the node. If its outcome is unknown, the client is disconnected. */
 void fanout_end_with(struct fanout *fanout, const struct question *question);
-/* Ends the request for a question without an answer: with an error that names the node if the
- * question has not run, else by closing the client. */
-void fanout_fail(struct fanout *fanout, const struct question *question);
 /* Appends the address of the question's node, and why the node has not answered or what error it
  * has answered. */
 void fanout_describe(struct fanout *fanout, const struct question *question, struct buffer *text);

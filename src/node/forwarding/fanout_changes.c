@@ -72,11 +72,7 @@ static bool run_first_round(struct fanout *fanout) {
     if (is_done(first)) {
         return true;
     }
-    if (first->state == QUESTION_ANSWERED) {
-        fanout_end_with(fanout, first);
-    } else {
-        fanout_fail(fanout, first);
-    }
+    fanout_end_with(fanout, first);
     return false;
 }
 
@@ -258,11 +254,7 @@ static void kill_step(struct fanout *fanout) {
             best = question;
         }
     }
-    if (best->state == QUESTION_ANSWERED) {
-        fanout_end_with(fanout, best);
-    } else {
-        fanout_fail(fanout, best);
-    }
+    fanout_end_with(fanout, best);
 }
 
 /* ---- all primaries ---- */
@@ -365,11 +357,7 @@ static void function_stats_step(struct fanout *fanout) {
             best = &fanout->questions[i];
         }
     }
-    if (best->state == QUESTION_ANSWERED) {
-        fanout_end_with(fanout, best);
-    } else {
-        fanout_fail(fanout, best);
-    }
+    fanout_end_with(fanout, best);
 }
 
 const struct fanout_kind fanout_to_nodes = {.step = nodes_step};

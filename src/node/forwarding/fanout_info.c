@@ -302,10 +302,8 @@ static void step(struct fanout *fanout) {
     const struct question *front = &fanout->questions[fanout->questions_count - 1];
     if (question_has_value(front)) {
         answer(fanout, front);
-    } else if (front->state == QUESTION_ANSWERED) {
-        fanout_end_with(fanout, front);
     } else {
-        fanout_fail(fanout, front);
+        fanout_end_with(fanout, front);
     }
 }
 

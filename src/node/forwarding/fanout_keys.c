@@ -44,7 +44,7 @@ bool fanout_gather_shards(struct fanout *fanout, const struct queued_command *co
         if (question->state != QUESTION_ANSWERED) {
             fanout->stage = STAGE_PAUSED;
             if (question->state == QUESTION_UNKNOWN || !fanout_pause(fanout, question)) {
-                fanout_fail(fanout, question);
+                fanout_end_with(fanout, question);
             }
             return false;
         }

@@ -145,9 +145,4 @@ static void step(struct fanout *fanout) {
     fanout_run_here(fanout);
 }
 
-/* Frees the stretch. */
-static void release(struct fanout *fanout) {
-    memory_free(fanout->own);
-}
-
-const struct fanout_kind fanout_publish = {.step = step, .release = release};
+const struct fanout_kind fanout_publish = {.step = step};

@@ -26,11 +26,7 @@ static bool gather(struct fanout *fanout, unsigned mode) {
     if (question_has_value(front)) {
         return true;
     }
-    if (front->state == QUESTION_ANSWERED) {
-        fanout_end_with(fanout, front);
-    } else {
-        fanout_fail(fanout, front);
-    }
+    fanout_end_with(fanout, front);
     return false;
 }
 

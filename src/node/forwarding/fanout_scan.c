@@ -126,10 +126,8 @@ static bool follow_hop(struct fanout *fanout) {
     }
     if (scan->hops > 0) {
         answer(fanout);
-    } else if (question->state == QUESTION_ANSWERED) {
+    } else if (question->state != QUESTION_NOT_RUN || !fanout_pause(fanout, question)) {
         fanout_end_with(fanout, question);
-    } else if (question->state == QUESTION_UNKNOWN || !fanout_pause(fanout, question)) {
-        fanout_fail(fanout, question);
     }
     return false;
 }
@@ -162,7 +160,6 @@ static void step(struct fanout *fanout) {
 static void release(struct fanout *fanout) {
     struct scan *scan = fanout->own;
     reply_free(&scan->keys);
-    memory_free(scan);
 }
 
 const struct fanout_kind fanout_scan = {.step = step, .release = release};

@@ -46,11 +46,7 @@ static bool ask_self(struct fanout *fanout) {
     if (has_run(own)) {
         return true;
     }
-    if (own->state == QUESTION_ANSWERED) {
-        fanout_end_with(fanout, own);
-    } else {
-        fanout_fail(fanout, own);
-    }
+    fanout_end_with(fanout, own);
     return false;
 }
 

@@ -151,7 +151,7 @@ static void go_without(struct fanout *fanout, const struct wait *wait, struct qu
     if (is_late || wait->ends_ms != 0) {
         answer(fanout, wait, false);
     } else {
-        fanout_fail(fanout, question);
+        fanout_end_with(fanout, question);
     }
 }
 
@@ -186,8 +186,4 @@ static void step(struct fanout *fanout) {
     answer(fanout, wait, true);
 }
 
-static void release(struct fanout *fanout) {
-    memory_free(fanout->own);
-}
-
-const struct fanout_kind fanout_wait = {.step = step, .release = release};
+const struct fanout_kind fanout_wait = {.step = step};

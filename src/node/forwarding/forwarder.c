@@ -63,8 +63,11 @@ static void set_blocked(struct connection *connection, struct inlet *inlet) {
     forwarder->is_unblocked = false;
 }
 
-/* The next request is over, so what is known of its tries is forgotten. */
-static void end_attempt(struct connection *connection) {
+void forwarder_end_wait(struct connection *connection) {
+    set_blocked(connection, NULL);
+}
+
+void forwarder_end_attempt(struct connection *connection) {
     struct attempt *attempt = &connection->forwarder->attempt;
     set_blocked(connection, NULL);
     attempt_queue_leave(connection);
@@ -80,7 +83,7 @@ void forwarder_free(struct connection *connection) {
     if (forwarder == NULL) {
         return;
     }
-    end_attempt(connection);
+    forwarder_end_attempt(connection);
     if (connection->remote.operation != NULL) {
         connection->remote.operation->kind->release(connection);
     }
@@ -185,7 +188,7 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
             return REMOTE_TAKEN;
         }
         if (connection->forwarder->attempt.is_withheld && !request->is_withheld) {
-            end_attempt(connection);
+            forwarder_end_attempt(connection);
         }
     }
     if (request->is_counted) {
@@ -216,7 +219,7 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
         return REMOTE_TAKEN;
     }
     if (UNLIKELY(has_attempt(worker, connection)) && is_local) {
-        end_attempt(connection);
+        forwarder_end_attempt(connection);
     }
     if (is_here) {
         connection->settings_number += is_exec(request); /* The queue may have SELECT or AUTH. */
@@ -253,7 +256,7 @@ void forwarder_finish(struct connection *connection, const struct reply_mark *ma
     if (has_crossed && mark != NULL) {
         forwarder_tell_monitors(connection);
     }
-    end_attempt(connection);
+    forwarder_end_attempt(connection);
     if (mark != NULL) {
         connection_count_command(connection, next_request(connection)->command);
         dispatch_end_reply(connection->home, connection, *mark);
@@ -369,7 +372,7 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
     }
     inlet->to->outage.since_ms = 0;
     if (UNLIKELY(connection->is_diverted)) {
-        end_attempt(connection);
+        forwarder_end_attempt(connection);
     }
     if (LIKELY(is_answered)) {
         connection_count_command(connection, request->command);
@@ -399,11 +402,10 @@ static struct buffer *note_of(const struct inlet *inlet) {
     return (inlet->mode & TUNNEL_DELEGATED) != 0 ? &attempt->marks : &attempt->note;
 }
 
-/* The request has blocked at the owner. */
-static void take_wait(struct inlet *inlet, int64_t timeout_ms, struct span note) {
+void forwarder_begin_wait(struct inlet *inlet, int64_t timeout_ms, struct span note) {
     struct connection *connection = inlet->connection;
     struct attempt *attempt = &connection->forwarder->attempt;
-    end_attempt(connection);
+    forwarder_end_attempt(connection);
     attempt->has_waited = true;
     attempt->wait_due_ms = timeout_ms == 0 ? 0 : clock_monotonic_us() / US_PER_MS + timeout_ms;
     buffer_append_span(note_of(inlet), note);
@@ -464,8 +466,11 @@ static bool relays(const struct inlet *inlet) {
     return next_request(inlet->connection)->command->command->session == NULL;
 }
 
-static const struct inlet_listener listener = {
-    .relays = relays, .reply = take_reply, .waits = take_wait, .landed = landed, .lost = lost};
+static const struct inlet_listener listener = {.relays = relays,
+                                               .reply = take_reply,
+                                               .waits = forwarder_begin_wait,
+                                               .landed = landed,
+                                               .lost = lost};
 
 bool forwarder_unblock(struct connection *connection, bool is_error) {
     if (connection->forwarder->is_unblocked) {
@@ -481,20 +486,6 @@ bool forwarder_unblock(struct connection *connection, bool is_error) {
                is_error ? MUX_UNBLOCK_ERROR : MUX_UNBLOCK);
     loop_wake(connection->home->loop);
     return true;
-}
-
-/* ---- for fanouts ---- */
-
-void forwarder_begin_wait(struct inlet *inlet, int64_t timeout_ms, struct span note) {
-    take_wait(inlet, timeout_ms, note);
-}
-
-void forwarder_end_wait(struct connection *connection) {
-    set_blocked(connection, NULL);
-}
-
-void forwarder_end_attempt(struct connection *connection) {
-    end_attempt(connection);
 }
 
 /* ---- flights ---- */

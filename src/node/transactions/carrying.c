@@ -439,14 +439,12 @@ static void take_item(void *context, struct scratch_key key, struct span item, b
     carrying->output_bytes += item.length;
 }
 
-/* Adds a command that has the key's shard track the key. The look itself tracks nothing, because a
- * write of the same transaction may come between the look and the read. */
-static void add_tracking(struct plan *plan, struct scratch_key key) {
-    const char view = CARRIAGE_TRACK;
+void carrying_add_view(struct plan *plan, struct scratch_key key, char view, bool is_taken) {
     struct reply *out =
         plan_add(plan, &(struct plan_piece){.part = plan_part_of_key(plan, key.database, key.key),
                                             .database = key.database,
-                                            .args_count = 5});
+                                            .args_count = 5,
+                                            .is_taken = is_taken});
     reply_bulk_string(out, CARRIAGE_FETCH);
     reply_bulk(out, key.key);
     reply_bulk(out, span_of(&view, 1));
@@ -459,7 +457,8 @@ static void add_tracking(struct plan *plan, struct scratch_key key) {
 static void take_read(void *context, struct scratch_key key) {
     struct carrying *carrying = context;
     if (carrying->tracks_reads) {
-        add_tracking(carrying->plan, key);
+        /* The look tracks nothing, because the transaction may write the key before this read. */
+        carrying_add_view(carrying->plan, key, CARRIAGE_TRACK, false);
     }
     if (!carrying->finds_keys) {
         return;

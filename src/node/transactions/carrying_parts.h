@@ -76,6 +76,9 @@ struct carrying {
     size_t output_bytes; /* of all items that the scratch has made */
 };
 
+/* Adds carry-fetch for a view that has no argument and no limit. `is_taken`: see plan_piece. */
+void carrying_add_view(struct plan *plan, struct scratch_key key, char view, bool is_taken);
+
 /* Returns the number of fetches. */
 static inline size_t fetches_count(const struct carrying *carrying) {
     return carrying->fetches.length / sizeof(struct fetch);

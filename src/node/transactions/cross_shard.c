@@ -106,16 +106,16 @@ struct remote_step cross_shard_describe_step(const struct connection *connection
         return (struct remote_step){.is_running = false};
     }
     const struct participant *participant = connection->outlet->participant;
-    const bool commits = participant_runs_step(connection) &&
-                         (participant->step == STEP_DECIDE || participant->step == STEP_COMMIT);
+    const enum step step = participant->step;
+    const bool commits = participant->is_stepping && (step == STEP_DECIDE || step == STEP_COMMIT);
     return (struct remote_step){
         .transaction = commits ? buffer_span(&participant->first) : span_of("", 0),
-        .needs_admission = participant_needs_admission(connection),
-        .will_pin = participant_will_pin(connection),
-        .runs_queue = participant_runs_queue(connection),
-        .writes_records = participant_writes_records(connection),
-        .is_running = participant_runs_step(connection),
-        .runs_part = participant_runs_part(connection),
+        .needs_admission = step_needs_admission(step),
+        .will_pin = step == STEP_PIN && connection_has_part(connection),
+        .runs_queue = step_runs_queue(step),
+        .writes_records = step_writes_records(step),
+        .is_running = participant->is_stepping,
+        .runs_part = participant->is_running,
     };
 }
 

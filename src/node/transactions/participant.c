@@ -390,22 +390,6 @@ enum participant_keeping participant_keep(struct connection *connection) {
 
 /* ---- admission ---- */
 
-bool participant_will_pin(const struct connection *connection) {
-    return connection_has_part(connection) && connection->outlet->participant->step == STEP_PIN;
-}
-
-bool participant_runs_queue(const struct connection *connection) {
-    return step_runs_queue(connection->outlet->participant->step);
-}
-
-bool participant_needs_admission(const struct connection *connection) {
-    return step_needs_admission(connection->outlet->participant->step);
-}
-
-bool participant_writes_records(const struct connection *connection) {
-    return step_writes_records(connection->outlet->participant->step);
-}
-
 uint64_t participant_stores(const struct connection *connection) {
     const struct node *node = connection->home->node;
     const struct participant *participant = connection->outlet->participant;
@@ -428,29 +412,22 @@ uint64_t participant_stores(const struct connection *connection) {
     return stores;
 }
 
-bool participant_runs_step(const struct connection *connection) {
+/* Returns the connection's participant if that runs a part now, else NULL. */
+static const struct participant *running_participant(const struct connection *connection) {
     const struct participant *participant =
         connection->outlet == NULL ? NULL : connection->outlet->participant;
-    return participant != NULL && participant->is_stepping;
-}
-
-bool participant_runs_part(const struct connection *connection) {
-    const struct participant *participant =
-        connection->outlet == NULL ? NULL : connection->outlet->participant;
-    return participant != NULL && participant->is_running;
+    return participant != NULL && participant->is_running ? participant : NULL;
 }
 
 bool participant_runs_commit(const struct connection *connection) {
-    return participant_runs_part(connection) && participant_writes_records(connection);
+    const struct participant *participant = running_participant(connection);
+    return participant != NULL && step_writes_records(participant->step);
 }
 
 bool participant_has_slot(const struct connection *connection, uint16_t slot) {
-    const struct participant *participant =
-        connection->outlet == NULL ? NULL : connection->outlet->participant;
+    const struct participant *participant = running_participant(connection);
     size_t low = 0;
-    size_t high = participant == NULL || !participant->is_running
-                      ? 0
-                      : participant->core.slots.length / sizeof(uint16_t);
+    size_t high = participant == NULL ? 0 : participant->core.slots.length / sizeof(uint16_t);
     while (low < high) {
         const size_t middle = low + (high - low) / 2;
         const uint16_t found =

@@ -99,24 +99,11 @@ static inline const struct map_shard *participant_shard(const struct node *node)
 
 /* ---- EXEC of a part ---- */
 
-/* Whether the step is admitted as any EXEC is. The others belong to a transaction that is under
- * way. */
-bool participant_needs_admission(const struct connection *connection);
-bool participant_will_pin(const struct connection *connection);
-/* Whether the step runs the commands of its queue. */
-bool participant_runs_queue(const struct connection *connection);
-/* Whether the step may write to the log, whatever its queue has. */
-bool participant_writes_records(const struct connection *connection);
 /* The stores (bits) that the step needs beside those of its queue and watched keys. */
 uint64_t participant_stores(const struct connection *connection);
 /* Runs the step, in place of EXEC. */
 void participant_run(struct session *session);
-/* Whether the connection's running command belongs to a step. */
-bool participant_runs_step(const struct connection *connection);
-/* Whether the connection runs a part that has been admitted. The transaction may have committed on
- * other shards, so the node's state must not refuse the part's scripts. */
-bool participant_runs_part(const struct connection *connection);
-/* Whether that part belongs to a two-phase commit whose outcome is "commit". */
+/* Whether the connection runs a part of a two-phase commit whose outcome is "commit". */
 bool participant_runs_commit(const struct connection *connection);
 /* Whether the slot is one of the part that the connection runs. */
 bool participant_has_slot(const struct connection *connection, uint16_t slot);

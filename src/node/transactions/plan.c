@@ -42,11 +42,12 @@ struct reach {
     uint64_t shards[MAP_NODES_MAX / 64];
     uint32_t count;
     bool lacks_owner;
+    bool has_slot; /* the latest command has needed one */
 };
 
-static void reach_slot(void *context, uint16_t slot) {
-    struct reach *reach = context;
-    const uint16_t shard = reach->map->slots[slot].owner;
+/* Adds a shard, or notes that a slot has no owner. */
+static void reach_shard(struct reach *reach, uint16_t shard) {
+    reach->has_slot = true;
     if (shard == MAP_NOBODY) {
         reach->lacks_owner = true;
     } else if ((reach->shards[shard / 64] >> shard % 64 & 1) == 0) {
@@ -55,42 +56,33 @@ static void reach_slot(void *context, uint16_t slot) {
     }
 }
 
-/* Whether the command is about all keys of a spread database, or swaps such a database. */
-static bool needs_all_slots(const struct plan *plan, const struct plan_command *planned) {
-    const struct cluster *cluster = plan->connection->home->node->cluster;
-    const struct command *row = planned->command.command->command;
-    if (destination_swaps_spread(plan->connection, &planned->command)) {
-        return true;
-    }
-    return needs_whole_database(row) && ((row->rules & RULE_FLUSHES_ALL) != 0 ||
-                                         !cluster_keeps_whole(cluster, planned->database));
+/* Adds the owner of a slot to the struct reach in `context`. */
+static void reach_slot(void *context, uint16_t slot) {
+    struct reach *reach = context;
+    reach_shard(reach, reach->map->slots[slot].owner);
 }
 
-/* Adds the shards of one command about data. */
-static void reach_command(const struct plan *plan, const struct plan_command *planned,
+/* Adds the shards of one command about data. Returns destination_needs_all_slots(). */
+static bool reach_command(const struct plan *plan, const struct plan_command *planned,
                           struct reach *reach) {
-    struct reach own = {.map = plan->map};
-    if (needs_all_slots(plan, planned) ||
-        destination_finds_keys(plan->connection, planned->database, &planned->command)) {
+    const struct queued_command *command = &planned->command;
+    const bool needs_all =
+        destination_needs_all_slots(plan->connection, planned->database, command);
+    reach->has_slot = false;
+    if (needs_all || destination_finds_keys(plan->connection, planned->database, command)) {
         for (uint16_t shard = 0; shard < plan->map->shards_count; shard++) {
-            const bool has_slots = plan->map->shards[shard].slots != 0;
-            own.shards[shard / 64] |= (uint64_t)has_slots << shard % 64;
-            own.count += has_slots;
+            if (plan->map->shards[shard].slots != 0) {
+                reach_shard(reach, shard);
+            }
         }
     }
-    if (!needs_whole_database(planned->command.command->command)) {
-        cluster_each_owning_slot(plan->connection, planned->database, &planned->command, reach_slot,
-                                 &own);
+    if (!needs_whole_database(command->command->command)) {
+        cluster_each_owning_slot(plan->connection, planned->database, command, reach_slot, reach);
     }
-    if (own.count == 0 && !own.lacks_owner) {
-        reach_slot(&own, SLOT_ANCHOR);
+    if (!reach->has_slot) {
+        reach_slot(reach, SLOT_ANCHOR);
     }
-    reach->lacks_owner |= own.lacks_owner;
-    reach->count = 0;
-    for (size_t i = 0; i < MAP_NODES_MAX / 64; i++) {
-        reach->shards[i] |= own.shards[i];
-        reach->count += (uint32_t)__builtin_popcountll(reach->shards[i]);
-    }
+    return needs_all;
 }
 
 /* Lists the request's commands, each with its database. */
@@ -345,7 +337,8 @@ static void cut_over_shards(struct plan *plan, struct plan_command *planned) {
         plan->error = SCRIPT_CROSSES_SHARDS;
         script_evidence_record_refusal(plan->connection->home, plan->connection, planned->database,
                                        command);
-    } else if (cut == NULL && needs_all_slots(plan, planned)) {
+    } else if (cut == NULL &&
+               destination_needs_all_slots(plan->connection, planned->database, command)) {
         plan->error = NEEDS_ONE_SHARD;
     } else if (cut == NULL && row->session != NULL) {
         plan->error = CLUSTER_CROSSES_SHARDS;
@@ -380,8 +373,7 @@ void plan_cut(struct plan *plan, struct plan_command *planned) {
         return;
     }
     struct reach reach = {.map = plan->map};
-    reach_command(plan, planned, &reach);
-    plan->needs_all_slots |= needs_all_slots(plan, planned);
+    plan->needs_all_slots |= reach_command(plan, planned, &reach);
     plan->has_script |= (row->rules & RULE_RUNS_SCRIPT) != 0;
     if (reach.count > 1 || destination_is_watch(planned->command.command)) {
         cut_over_shards(plan, planned);

@@ -12,23 +12,11 @@ static struct shard_clock *clock_of(const struct carrying *carrying, struct scra
 }
 
 void shard_clocks_ask(struct carrying *carrying, struct scratch_key key) {
-    struct plan *plan = carrying->plan;
     struct shard_clock *clock = clock_of(carrying, key);
-    if (clock->state != SHARD_CLOCK_UNKNOWN) {
-        return;
+    if (clock->state == SHARD_CLOCK_UNKNOWN) {
+        clock->state = SHARD_CLOCK_ASKED;
+        carrying_add_view(carrying->plan, key, CARRIAGE_CLOCK, true);
     }
-    clock->state = SHARD_CLOCK_ASKED;
-    const char view = CARRIAGE_CLOCK;
-    struct reply *out =
-        plan_add(plan, &(struct plan_piece){.part = plan_part_of_key(plan, key.database, key.key),
-                                            .database = key.database,
-                                            .args_count = 5,
-                                            .is_taken = true});
-    reply_bulk_string(out, CARRIAGE_FETCH);
-    reply_bulk(out, key.key);
-    reply_bulk(out, span_of(&view, 1));
-    reply_bulk_string(out, "");
-    reply_bulk_integer(out, 0);
 }
 
 void shard_clocks_take(struct carrying *carrying, struct scratch_key key) {
