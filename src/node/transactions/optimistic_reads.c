@@ -11,7 +11,6 @@
 #include "node/worker/running/dispatch.h"
 #include "node/worker/state/deadlines.h"
 
-#define KEYS_AT_ONCE 64
 /* Validation fails if a store has more changes than this per slot during one round trip. */
 #define JOURNAL_ENTRIES_PER_SLOT 2
 
@@ -57,16 +56,13 @@ static int64_t expiry_of(const struct entry *entry, int64_t now_ms) {
     return field_ms != ENTRY_NO_EXPIRY && field_ms < key_ms ? field_ms : key_ms;
 }
 
-/* Adds the key in the request's argument `index` to the read set. */
+/* Adds a key to the read set. `known_hash` is its store_hash(), or NULL. */
 static void add_key(const struct worker *worker, const struct connection *connection,
-                    const struct request *request, uint32_t index) {
+                    struct span key, uint16_t slot, const uint64_t *known_hash) {
     struct optimistic_reads *reads = connection->outlet->reads;
-    const struct span key = request_args(connection, request)[index];
     const uint32_t database = connection->database;
-    const uint16_t slot = index == request->first_key ? request->first_slot : slot_of_key(key);
     struct store *store = keyspace_store(worker->node->keyspace, slot);
-    const uint64_t hash =
-        index == request->first_key ? request->first_hash : store_hash(store, key);
+    const uint64_t hash = known_hash != NULL ? *known_hash : store_hash(store, key);
     ASSERT_IN_TESTS(worker_has_slot(worker, slot));
     if (UNLIKELY(store->journal == NULL)) {
         store->journal = change_journal_new(store->slot_count * JOURNAL_ENTRIES_PER_SLOT);
@@ -83,24 +79,20 @@ static void add_key(const struct worker *worker, const struct connection *connec
             .slot = cluster_owning_slot(worker->node->cluster, database, slot)});
 }
 
-/* Adds all keys of the request to the read set. */
-static void add_keys(const struct worker *worker, const struct connection *connection,
+/* Adds all keys of the request to the read set. Returns false, and adds none, without memory. */
+static bool add_keys(const struct worker *worker, const struct connection *connection,
                      const struct request *request) {
+    const struct queued_command command = request_command(connection, request);
     if (LIKELY(request_has_one_key(request))) {
-        add_key(worker, connection, request, request->first_key);
-        return;
+        add_key(worker, connection, command.args[request->first_key], request->first_slot,
+                &request->first_hash);
+        return true;
     }
-    uint32_t at_once[KEYS_AT_ONCE];
-    const uint32_t max = request->args_count;
-    uint32_t *indexes = max <= KEYS_AT_ONCE ? at_once : memory_alloc(max * sizeof(*indexes));
-    const int count = command_keys(request->command->command, request_args(connection, request),
-                                   max, indexes, (int)max);
-    for (int i = 0; i < count && i < (int)max; i++) {
-        add_key(worker, connection, request, indexes[i]);
+    struct key_walk keys;
+    for (key_walk_begin(&keys, &command); key_walk_next(&keys);) {
+        add_key(worker, connection, keys.key, keys.slot, NULL);
     }
-    if (indexes != at_once) {
-        memory_free(indexes);
-    }
+    return !keys.is_unknown;
 }
 
 /* Takes the latest dispatch out of the statistics. `text` is its reply. Returns whether the command
@@ -162,8 +154,8 @@ void optimistic_read_end(struct worker *worker, struct connection *connection,
         is_usable = defer_counts(&worker->executor, reads, text, counts);
     }
     if (LIKELY(is_usable && !reply->is_cut &&
-               reply_bytes(reply) - reads->before.reply_bytes <= OPTIMISTIC_REPLY_BYTES_MAX)) {
-        add_keys(worker, connection, request);
+               reply_bytes(reply) - reads->before.reply_bytes <= OPTIMISTIC_REPLY_BYTES_MAX &&
+               add_keys(worker, connection, request))) {
         reads->answered_count++;
     } else {
         reply_rewind(reply, mark);

@@ -261,12 +261,11 @@ bool plan_finds_key_cut(const struct command *row, struct key_cut *cut) {
 /* The piece of a command for one part. */
 static struct plan_piece piece_of(const struct plan *plan, struct plan_command *planned,
                                   struct plan_part *part) {
-    const unsigned flags = queued_command_flags(plan->connection->home, &planned->command);
     return (struct plan_piece){
         .part = part,
         .database = planned->database,
         .args_count = planned->command.args_count,
-        .writes = (flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0,
+        .writes = needs_has_access(plan->connection->home, &planned->command, ACCESS_EFFECTS),
         .of = planned,
     };
 }

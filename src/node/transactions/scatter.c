@@ -273,8 +273,7 @@ static uint32_t add_request(struct inlet *inlet, uint32_t *next, uint32_t left) 
     const uint32_t step = scatter->cuts[index].step;
     const struct queued_command whole =
         request_command(connection, &connection->requests->items[index]);
-    const bool may_write =
-        (whole.command->command->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
+    const bool may_write = needs_has_access(connection->home, &whole, ACCESS_EFFECTS);
     if (step == 0) {
         inlet_add_request(inlet, &whole, may_write);
         *next = scatter->shares[*next].next;
