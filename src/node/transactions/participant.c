@@ -179,18 +179,20 @@ static bool is_script_command(const struct queued_command *command, const char *
            (own[length] == '\0' || strcmp(own + length, "_ro") == 0);
 }
 
-/* Saves the text of EVAL in the queue of PIN. A transaction that copies values sends its commands
- * again after PIN, and the script caches may have been flushed by then. */
-static void save_script(struct participant *participant, const struct queued_command *command) {
-    if (participant->core.state != PARTICIPATION_IDLE || !is_script_command(command, "eval")) {
-        return;
+/* Saves the scripts of a queue that is about to be replaced. A transaction that copies values sends
+ * its commands again after PIN, and the script caches may have been flushed by then. */
+static void save_scripts(struct participant *participant, const struct transaction *transaction) {
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        const struct queued_command *command = &transaction->commands[i];
+        if (is_script_command(command, "eval")) {
+            struct script_header header = {.length = command->args[1].length};
+            unsigned char sha[SHA1_BYTES];
+            sha1_bytes(command->args[1], sha);
+            hex_write(header.sha, sha, SHA1_BYTES);
+            buffer_append(&participant->scripts, &header, sizeof(header));
+            buffer_append_span(&participant->scripts, command->args[1]);
+        }
     }
-    struct script_header header = {.length = command->args[1].length};
-    unsigned char sha[SHA1_BYTES];
-    sha1_bytes(command->args[1], sha);
-    hex_write(header.sha, sha, SHA1_BYTES);
-    buffer_append(&participant->scripts, &header, sizeof(header));
-    buffer_append_span(&participant->scripts, command->args[1]);
 }
 
 /* Appends the text of the command's script, if the command is EVALSHA of a saved script. */
@@ -245,8 +247,8 @@ void participant_begin_part(struct connection *connection, bool uses_watches) {
         connection->transaction = NULL;
     }
     struct transaction *transaction = transaction_of(connection);
-    if (participant->core.state == PARTICIPATION_IDLE) {
-        buffer_clear(&participant->scripts);
+    if (participant->core.state == PARTICIPATION_LOCKED) {
+        save_scripts(participant, transaction);
     }
     participant->uses_watches = uses_watches;
     transaction_close(transaction);
@@ -286,15 +288,11 @@ void participant_queue(struct connection *connection, const struct request *requ
     if (UNLIKELY(command.command == NULL)) {
         command.command = command_named(connection, command.args[0]);
     }
-    struct transaction *transaction = connection->transaction;
-    transaction->is_aborted |= command.command == NULL ||
-                               !command_arity_fits(command.command->command, command.args_count) ||
-                               (command.command->command->rules & RULE_NEVER_QUEUED) != 0 ||
-                               !queue_with_source(connection, &command);
-    if (!transaction->is_aborted) {
-        save_script(connection->outlet->participant,
-                    &transaction->commands[transaction->commands_count - 1]);
-    }
+    connection->transaction->is_aborted |=
+        command.command == NULL ||
+        !command_arity_fits(command.command->command, command.args_count) ||
+        (command.command->command->rules & RULE_NEVER_QUEUED) != 0 ||
+        !queue_with_source(connection, &command);
 }
 
 bool participant_take_step(struct connection *connection, struct request *request) {

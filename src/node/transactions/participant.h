@@ -41,7 +41,7 @@ struct participant {
 
     struct participation core;
     struct part_rights rights;
-    struct buffer scripts; /* texts from the queue of PIN, for the queues that replace that one */
+    struct buffer scripts; /* texts from the queue of PIN, if another queue has replaced that one */
     int64_t stepped_ms;    /* monotonic: the last step */
     /* Home writes this, also while PIN waits on another worker. */
     atomic_bool has_silent_front;
