@@ -201,11 +201,11 @@ uint64_t dataset_digest(struct dataset *dataset) {
 }
 
 uint64_t dataset_digest_changed(struct dataset *dataset, const struct worker *worker) {
-    if (worker->has_changed_all) {
+    if (worker->gate.has_changed_all) {
         return dataset_digest(dataset);
     }
-    for (uint32_t i = 0; i < worker->changed_count; i++) {
-        look_at(dataset, worker->changed_slots[i]);
+    for (uint32_t i = 0; i < worker->gate.changed_count; i++) {
+        look_at(dataset, worker->gate.changed_slots[i]);
     }
     return dataset->digest;
 }

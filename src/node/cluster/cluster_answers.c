@@ -5,6 +5,7 @@
 #include "core/cluster/map/map_peers.h"
 #include "node/config/parts.h"
 #include "node/worker/admission/admission.h"
+#include "node/worker/admission/node_refusals.h"
 
 /* RESP2 and RESP3 for plain clients, then the same for those with TLS, which get other ports. */
 #define FORMS 4

@@ -353,7 +353,7 @@ static void slot_stats_command(struct session *session) {
  * redirect, cluster-standalone-replica-reads or a standby site. */
 static void set_flag(struct session *session, unsigned flag, bool is_on) {
     struct connection *connection = session->connection;
-    bool needs_cluster = flag != CONNECTION_READONLY || !connection->follows_redirects;
+    bool needs_cluster = flag != CONNECTION_READONLY || !connection->client.follows_redirects;
     const bool chooses_replicas = flag == CONNECTION_READONLY &&
                                   connection->face == FACE_STANDALONE &&
                                   (connection->flags & CONNECTION_IN_SCRIPT) == 0 &&

@@ -416,8 +416,8 @@ void cluster_run(struct session *session, cluster_planner planner) {
         reply_error(session->reply, "ERR This Redis command is not allowed from script");
         return;
     }
-    if (connection->plan != NULL) {
-        reply_next(question_of(connection->plan), session->reply);
+    if (connection->plan.wait != NULL) {
+        reply_next(question_of(connection->plan.wait), session->reply);
         return;
     }
     struct cluster_question *question = question_new(connection->home, 1);

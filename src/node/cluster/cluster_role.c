@@ -187,7 +187,7 @@ static bool carry_out(const struct cluster_role *role, const struct role_visit *
 static bool has_replies(const struct node *node) {
     bool has = false;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        has = has || !list_is_empty(&node->workers[i]->gated) ||
+        has = has || !list_is_empty(&node->workers[i]->gate.gated) ||
               !list_is_empty(&node->workers[i]->quorum_gates);
     }
     return has;
@@ -318,7 +318,8 @@ static uint64_t workers_seen_ms(const struct cluster_role *role) {
     uint64_t now = now_ms(role);
     uint64_t seen_ms = now;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        uint64_t its_ms = atomic_load_explicit(&node->workers[i]->seen_ms, memory_order_relaxed);
+        uint64_t its_ms =
+            atomic_load_explicit(&node->workers[i]->lease.seen_ms, memory_order_relaxed);
         seen_ms = its_ms < seen_ms ? its_ms : seen_ms;
         if (its_ms + SEEN_MS < now) {
             loop_wake(node->workers[i]->loop);

@@ -49,7 +49,7 @@ static void copy_host(char host[NETWORK_ADDRESS_BYTES], const char *address) {
 void sentinel_look_at(const struct session *session, sentinel_look look, void *context) {
     struct cluster_seat *seat = session_server(session)->seat;
     char own_host[NETWORK_ADDRESS_BYTES];
-    copy_host(own_host, session->connection->own);
+    copy_host(own_host, session->connection->origin.own);
     mutex_lock(&seat->mutex);
     struct sentinel_view view = view_of(seat, outlet_client_uses_tls(session->connection));
     view.cluster.peers = seat->peers;

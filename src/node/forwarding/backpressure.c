@@ -73,7 +73,7 @@ void backpressure_update(struct connection *connection) {
 /* Buffers the requests of a client that is held back, or lifts the hold if that is impossible. A
  * waiting connection stops watching its socket when input arrives. */
 static void buffer_input(struct connection *connection) {
-    if (connection->is_reading) {
+    if (connection->watch.is_reading) {
         return;
     }
     if (connection_buffer_input(connection, BACKPRESSURE_INPUT_BYTES, true)) {

@@ -149,7 +149,7 @@ bool forwarder_allows(const struct worker *worker, const struct connection *conn
 static enum remote_outcome keep(struct connection *connection, struct request *request) {
     request->is_for_node = true;
     if (is_exec(request) || destination_of_queued(request->command) != QUEUED_AT_OWNER) {
-        connection->settings_number++;
+        connection->remote.settings_number++;
     }
     if (connection->forwarder != NULL) {
         connection->forwarder->repeats_exec = connection_has_exec_answers(connection);
@@ -162,7 +162,7 @@ static enum remote_outcome keep(struct connection *connection, struct request *r
  * or it inspects a node that has not joined its cluster. */
 static bool is_bound_to_entry_node(const struct connection *connection,
                                    const struct request *request) {
-    return connection->has_override_plan ||
+    return connection->plan.has_overrides ||
            (startup_logins_are_provisional(connection->home->node) && request->command != NULL &&
             startup_logins_allow(connection, request->command));
 }
@@ -222,7 +222,8 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
         forwarder_end_attempt(connection);
     }
     if (is_here) {
-        connection->settings_number += is_exec(request); /* The queue may have SELECT or AUTH. */
+        connection->remote.settings_number +=
+            is_exec(request); /* The queue may have SELECT or AUTH. */
         return REMOTE_RUNS_HERE;
     }
     if (is_local) {
@@ -239,7 +240,7 @@ void forwarder_go_on(struct connection *connection) {
     if (!connection->forwarder->is_window_full) {
         window_release(connection);
     }
-    connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
+    connection_move(connection, CONNECTION_RUNNABLE, &connection->home->queues.runnable);
 }
 
 void forwarder_tell_monitors(const struct connection *connection) {
@@ -387,7 +388,7 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
 void forwarder_block(struct inlet *inlet) {
     struct connection *connection = inlet->connection;
     set_blocked(connection, inlet);
-    connection_move(connection, CONNECTION_REMOTE_BLOCKED, &connection->home->blocked);
+    connection_move(connection, CONNECTION_REMOTE_BLOCKED, &connection->home->queues.blocked);
     if (connection->outlet != NULL) {
         const struct attempt *attempt = &connection->forwarder->attempt;
         outlet_tell_wait_until(connection, attempt->wait_due_ms, buffer_span(&attempt->marks));

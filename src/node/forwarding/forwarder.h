@@ -123,8 +123,9 @@ void forwarder_end_attempt(struct connection *connection);
 
 /* Whether the client has chosen CLIENT RELAXED, or else the server cluster-relaxed. */
 static inline bool connection_is_relaxed(const struct connection *connection) {
-    return connection->order == ORDER_OF_SERVER ? connection->home->node->options->cluster_relaxed
-                                                : connection->order == ORDER_RELAXED;
+    return connection->client.order == ORDER_OF_SERVER
+               ? connection->home->node->options->cluster_relaxed
+               : connection->client.order == ORDER_RELAXED;
 }
 
 /* CLIENT UNBLOCK of a client whose request has blocked on another node. Returns false if an earlier

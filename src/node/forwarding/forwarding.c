@@ -12,8 +12,10 @@
 #include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/session/client_commands.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/tick/connection_life.h"
+#include "node/worker/tick/housekeeping.h"
 
 /* ---- lifecycle ---- */
 
@@ -44,7 +46,7 @@ struct forwarding *forwarding_of(struct worker *worker) {
 struct connection *forwarding_connection_new(struct worker *worker, const char *name) {
     struct connection *connection = connection_new(worker, &(struct transport){.fd = -1}, false);
     connection->face = FACE_TUNNEL;
-    connection->name = memory_copy_string(name);
+    client_set_name(connection, span_of_string(name));
     connection->flags |= CONNECTION_NO_EVICT;
     connection_limit_reply(connection);
     login_as(connection, &user_superuser);
@@ -80,7 +82,7 @@ bool forwarding_is_fit(const struct worker *worker) {
     const struct cluster *cluster = node->cluster;
     /* Without a leader nobody ends the hold of a move. */
     const bool is_stuck = cluster->state.lacks_leader && cluster->holds.strongest == SLOT_HOLD_ALL;
-    return cluster->is_primary && !worker->lacks_lease && !node_is_led(node) && !is_stuck &&
+    return cluster->is_primary && !worker->lease.is_lacking && !node_is_led(node) && !is_stuck &&
            !node_has_flag(node, NODE_IS_LOADING);
 }
 
@@ -164,9 +166,8 @@ void forwarding_receive(struct worker *worker) {
         overdue_check(forwarding);
     }
     /* A busy script suspends housekeeping, but links must still time out. */
-    if (UNLIKELY(worker->cron_is_due) && node_state(worker->node)->busy_error != NULL) {
-        worker->cron_is_due = false;
-        worker->steady_ms = clock_monotonic_us() / US_PER_MS;
+    if (UNLIKELY(worker->housekeeping.is_due) && node_state(worker->node)->busy_error != NULL) {
+        housekeeping_begin_period(worker);
         forward_links_cron(forwarding);
     }
     if (UNLIKELY(has_new_map || forwarding->pauses_are_due)) {
@@ -186,9 +187,9 @@ void forwarding_depart(struct worker *worker) {
     while (!list_is_empty(&forwarding->departing)) {
         struct connection *connection =
             connection_dequeue(&forwarding->departing, CONNECTION_DEPARTING, CONNECTION_SENDING);
-        transit_set_undeclared(worker, connection->remote.transit_bound != 0);
+        worker_set_undeclared_transit(worker, connection->remote.transit_bound != 0);
         forwarder_depart(connection);
-        transit_set_undeclared(worker, false);
+        worker_set_undeclared_transit(worker, false);
         ASSERT(connection->closes || connection_state_has_queue(connection_state(connection)));
     }
     forward_links_write(forwarding);

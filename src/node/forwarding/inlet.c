@@ -117,8 +117,8 @@ static void add_settings(struct inlet *inlet) {
     struct reply *word = inlet_add_word(inlet, TUNNEL_CLIENT, CLIENT_WORDS);
     reply_bulk_string(word, connection->user == &user_superuser ? TUNNEL_SUPERUSER
                                                                 : connection->user->name);
-    reply_bulk_string(word, connection->peer[0] == '\0' ? "?" : connection->peer);
-    reply_bulk_string(word, connection->name == NULL ? "" : connection->name);
+    reply_bulk_string(word, connection->origin.peer[0] == '\0' ? "?" : connection->origin.peer);
+    reply_bulk_string(word, connection->client.name == NULL ? "" : connection->client.name);
     reply_bulk_integer(word, connection->database);
     reply_bulk_integer(word, connection->reply.protocol);
     reply_bulk_integer(word, (connection->flags & CONNECTION_NO_TOUCH) != 0);
@@ -128,14 +128,14 @@ static void add_settings(struct inlet *inlet) {
     reply_bulk_integer(word, quorum.members);
     reply_bulk_integer(word, quorum.readers);
     reply_bulk_integer(word, quorum.timeout_ms);
-    inlet->settings_number = connection->settings_number;
+    inlet->settings_number = connection->remote.settings_number;
     inlet->has_settings = true;
 }
 
 void inlet_begin_words(struct inlet *inlet) {
     ASSERT(reply_bytes(requests_of(inlet)) == 0);
     if (UNLIKELY(!inlet->has_settings ||
-                 inlet->settings_number != inlet->connection->settings_number)) {
+                 inlet->settings_number != inlet->connection->remote.settings_number)) {
         add_settings(inlet);
     }
 }
@@ -149,7 +149,7 @@ void inlet_begin(struct inlet *inlet, const struct inlet_listener *listener, uns
     if (UNLIKELY(inlet->connection->forwarder->standing != NULL) && (mode & TUNNEL_ANY_NODE) == 0) {
         mirror_add(inlet);
     }
-    if (UNLIKELY(inlet->connection->has_departed)) {
+    if (UNLIKELY(inlet->connection->output.has_departed)) {
         const struct worker *worker = inlet->connection->home;
         mode |= overload_is_severe(worker->node, worker->now_ms) ? TUNNEL_OVERLOADED : 0;
     }
@@ -378,7 +378,7 @@ static void take(struct tunnel *tunnel, struct span bytes) {
     struct connection *connection = inlet->connection;
     const size_t flight_bytes = flight_has_landed(&inlet->flight) ? 0 : bytes.length;
     inlet->quiet_since_ms = 0;
-    transit_set_undeclared(connection->home, true);
+    worker_set_undeclared_transit(connection->home, true);
     while (bytes.length > 0 && !connection->closes) {
         struct reply reply;
         const enum reply_reader_status status = reply_reader_take(&inlet->reader, &bytes, &reply);
@@ -386,7 +386,7 @@ static void take(struct tunnel *tunnel, struct span bytes) {
             (status == REPLY_READER_WHOLE && !take_whole(inlet, &reply))) {
             log_warning("Closing client id=%llu addr=%s: a forwarded reply is corrupt or does not "
                         "fit in memory",
-                        (unsigned long long)connection->id, connection->peer);
+                        (unsigned long long)connection->id, connection->origin.peer);
             connection_close(connection);
         }
     }
@@ -398,7 +398,7 @@ static void take(struct tunnel *tunnel, struct span bytes) {
     if (LIKELY(flight_bytes != 0 && !connection->is_away)) {
         account(inlet, flight_bytes);
     }
-    transit_set_undeclared(connection->home, false);
+    worker_set_undeclared_transit(connection->home, false);
     if (UNLIKELY(inlet->messages.length != 0) && !remote_is_in_transaction(&connection->remote)) {
         inlet_publish(inlet);
     }

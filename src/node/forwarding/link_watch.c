@@ -42,9 +42,9 @@ static void watch_primary(struct forward_link *link, uint16_t node) {
     bool is_running = false;
     if (link->unanswered_ms >= timeout_ms) {
         const enum link_health health = link_is_broken(link) ? LINK_BROKEN : LINK_SILENT;
-        is_running = connectivity_observe(connectivity, link->node, health, worker->boot_ms);
+        is_running = connectivity_observe(connectivity, link->node, health, worker->lease.boot_ms);
     } else if (link->state == LINK_UP && !link_is_suspect(link)) {
-        connectivity_observe(connectivity, link->node, LINK_WORKS, worker->boot_ms);
+        connectivity_observe(connectivity, link->node, LINK_WORKS, worker->lease.boot_ms);
     }
     if (link->state == LINK_DOWN && waited_ms >= timeout_ms / 2) {
         forward_link_to(link->forwarding, node);

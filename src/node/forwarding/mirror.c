@@ -153,7 +153,7 @@ static bool take_event(struct connection *connection, enum pubsub_kind kind, str
 
 /* Gives the client a line of MONITOR, if the client is still a monitor. */
 static void take_line(struct connection *connection, struct span line) {
-    if (list_is_linked(&connection->monitor_link) && !connection->is_mute &&
+    if (list_is_linked(&connection->monitor_link) && !connection->client.is_mute &&
         connection_takes_pushes(connection)) {
         buffer_append_span(&connection_push_reply(connection)->buffer, line);
         relayed(connection);

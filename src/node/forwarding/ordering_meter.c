@@ -27,13 +27,13 @@ void ordering_meter_flush(struct connection *connection) {
         return;
     }
     struct ordering_loss loss = {.cost = meter->cost};
-    const char *port = strrchr(connection->peer, ':');
+    const char *port = strrchr(connection->origin.peer, ':');
     snprintf(loss.client.host, sizeof(loss.client.host), "%.*s",
-             port == NULL ? 0 : (int)(port - connection->peer), connection->peer);
+             port == NULL ? 0 : (int)(port - connection->origin.peer), connection->origin.peer);
     snprintf(loss.client.name, sizeof(loss.client.name), "%s",
-             connection->name == NULL ? "" : connection->name);
+             connection->client.name == NULL ? "" : connection->client.name);
     snprintf(loss.client.library, sizeof(loss.client.library), "%s",
-             connection->library_name == NULL ? "" : connection->library_name);
+             connection->client.library_name == NULL ? "" : connection->client.library_name);
     struct forwarding *forwarding = connection->home->forwarding;
     if (forwarding->ordering_losses == NULL) {
         forwarding->ordering_losses = memory_alloc_zeroed(sizeof(*forwarding->ordering_losses));

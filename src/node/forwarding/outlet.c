@@ -7,6 +7,7 @@
 #include "node/forwarding/forwarder.h"
 #include "node/worker/access/login.h"
 #include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/connection_input.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
 #include "node/worker/running/blocking.h"
@@ -205,21 +206,18 @@ static struct tunnel *open_outlet(struct mux *mux) {
  * Returns false unless the block has space to spare: only a read grows or completes an argument. */
 static bool extend_argument(struct outlet *outlet, struct span bytes) {
     struct connection *connection = outlet->connection;
-    struct block *block = connection->is_away ? NULL : connection->large;
+    struct block *block = connection->is_away ? NULL : connection->input.large;
     const size_t waiting = outlet->input.length - outlet->input_at;
     const size_t added = waiting + bytes.length;
     if (block == NULL || block->length + added >= block->capacity ||
-        block->length + added >= connection->large_length) {
+        block->length + added >= connection->input.large_length) {
         return false;
     }
     (void)read_input(&connection->transport, block->bytes + block->length, waiting);
     memcpy(block->bytes + block->length + waiting, bytes.bytes, bytes.length);
     block->length += added;
-    connection->last_active_ms = connection->home->steady_ms;
-    connection->read_bytes += added;
-    connection->home->read_bytes += added;
+    connection_count_bypass(connection, added);
     connection->home->executor.corrections.read_bytes -= (int64_t)bytes.length;
-    schedule_charge_bytes(&connection->account, added, false);
     return true;
 }
 

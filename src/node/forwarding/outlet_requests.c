@@ -23,6 +23,7 @@
 #include "node/worker/state/connection_state.h"
 #include "node/worker/state/deadlines.h"
 #include "node/worker/state/overload.h"
+#include "node/worker/tick/connection_life.h"
 
 /* Requests take the short way only while nothing of the outlet's state concerns them. */
 static void follow_state(struct connection *connection) {
@@ -89,9 +90,9 @@ static bool take_client(const struct word *word) {
         connection->flags |= CONNECTION_NO_EVICT; /* A resolver's tunnel has no client's limits. */
         connection_limit_reply(connection);
     }
-    connection->settings_number++; /* A delegate passes the settings on. */
-    client_text_set(&connection->peer, word->args[CLIENT_WORD_PEER]);
-    client_text_set(&connection->name, word->args[CLIENT_WORD_NAME]);
+    connection->remote.settings_number++; /* A delegate passes the settings on. */
+    connection_set_peer(connection, word->args[CLIENT_WORD_PEER]);
+    client_set_name(connection, word->args[CLIENT_WORD_NAME]);
     connection->database = (uint32_t)numbers[CLIENT_WORD_DATABASE];
     connection_set_protocol(connection, numbers[CLIENT_WORD_PROTOCOL] == 3 ? 3 : 2);
     set_flag(connection, CONNECTION_NO_TOUCH, numbers[CLIENT_WORD_NO_TOUCH] != 0);
@@ -109,7 +110,7 @@ static bool take_client(const struct word *word) {
 
 /* Returns the size of all output so far, whether it has been sent or is still held. */
 static uint64_t output_offset(const struct connection *connection) {
-    return connection->written_bytes + connection_output_bytes(connection) +
+    return connection->output.written_bytes + connection_output_bytes(connection) +
            quorum_gate_bytes(connection);
 }
 
@@ -383,7 +384,7 @@ static enum remote_outcome take_any_word(struct worker *worker, struct connectio
     ASSERT(connection->home == worker);
     if (is_stand(connection, request)) {
         connection_leave(connection);
-        connection_move(connection, CONNECTION_STOPPING, &worker->stopping);
+        connection_move(connection, CONNECTION_STOPPING, &worker->queues.stopping);
         return REMOTE_TAKEN;
     }
     enum remote_outcome outcome = REMOTE_DONE;

@@ -88,7 +88,7 @@ void overdue_schedule(struct forwarding *forwarding) {
 }
 
 void overdue_follow_map(struct forwarding *forwarding) {
-    struct list *blocked = &forwarding->worker->blocked;
+    struct list *blocked = &forwarding->worker->queues.blocked;
     for (struct list *link = blocked->next; link != blocked;) {
         struct connection *connection = connection_at(link);
         link = link->next;

@@ -35,7 +35,7 @@ static bool extend(struct connection *connection) {
     const struct request_list *list = connection->requests;
     const uint32_t count = list->count;
     /* A short pipeline that has been read completely costs no further system call. */
-    if (LIKELY(count < REQUESTS_MAX && connection->input_length < connection->input_capacity) ||
+    if (LIKELY(count < REQUESTS_MAX && connection->input.length < connection->input.capacity) ||
         (list->next != 0 && count - list->next < STRETCH_REQUESTS_MIN) ||
         list->extension_bytes >= WINDOW_BYTES ||
         forwarding->window_requests >= WINDOW_WORKER_REQUESTS ||

@@ -8,6 +8,7 @@
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
 #include "node/worker/admission/admission.h"
+#include "node/worker/admission/node_refusals.h"
 #include "node/worker/slots/applying.h"
 
 #define ID_TEXT_BYTES (2 * HISTORY_ID_BYTES + 1)

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "node/worker/admission/admission.h"
+#include "node/worker/admission/node_refusals.h"
 #include "node/worker/admission/slot_admission.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/request/script_evidence.h"

@@ -255,12 +255,12 @@ static bool is_partial(struct server *server) {
 static void watch_workers(struct server *server, uint64_t *ticks) {
     const struct node *node = &server->node;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        if (atomic_load(&node->workers[i]->ticks_seen) == ticks[i]) {
+        if (atomic_load(&node->workers[i]->housekeeping.ticks_seen) == ticks[i]) {
             return;
         }
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        ticks[i] = atomic_load(&node->workers[i]->ticks_seen);
+        ticks[i] = atomic_load(&node->workers[i]->housekeeping.ticks_seen);
     }
     shutdown_watchdog_note_progress(server->watchdog);
 }

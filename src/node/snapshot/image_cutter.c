@@ -184,7 +184,7 @@ static void fail(struct image_queue *queue, int error) {
 /* Adds the time since the last step to the round's delay, if a write waits for the receiver. */
 static void count_delay(struct image_cutter *cutter) {
     for (uint32_t i = 0; cutter->held_up_us != 0 && i < cutter->node->worker_count; i++) {
-        if (atomic_load(&cutter->node->workers[i]->awaits_chunk)) {
+        if (atomic_load(&cutter->node->workers[i]->cutting.awaits_chunk)) {
             cutter->delay_us += clock_monotonic_us() - cutter->held_up_us;
             return;
         }

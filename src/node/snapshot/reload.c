@@ -52,7 +52,7 @@ static void finish_image(struct node *node) {
         finish_other_cut(node->workers[i]);
         while (worker_store_state(node->workers[i])->cut != NULL) {
             cutting_step_in_stop(node->workers[i]);
-            if (node->workers[i]->cut_waits) {
+            if (node->workers[i]->cutting.waits) {
                 pause_a_moment();
             }
         }

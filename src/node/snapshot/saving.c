@@ -686,7 +686,8 @@ void saving_cron(struct saving *saving) {
     struct node *node = &saving->server->node;
     uint64_t changes = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        changes += atomic_load_explicit(&node->workers[i]->changes_seen, memory_order_relaxed);
+        changes += atomic_load_explicit(&node->workers[i]->housekeeping.changes_seen,
+                                        memory_order_relaxed);
     }
     int64_t now_ms = clock_boot_ms();
     mutex_lock(&saving->mutex);

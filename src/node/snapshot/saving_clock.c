@@ -81,7 +81,7 @@ static bool write_note(struct worker *worker, const struct clock_term *term, int
 void saving_clock_cron(struct saving *saving) {
     struct worker *worker = saving->server->node.workers[0];
     const struct node_state *state = node_state(worker->node);
-    const struct clock_check *check = &worker->clock_check;
+    const struct clock_check *check = &worker->notes.clock_check;
     struct saving_clock *clock = &saving->clock;
     const bool has_wal = state->log != NULL && state->log_gates;
     const int64_t offset_ms = check->wall_ms - check->boot_ms;

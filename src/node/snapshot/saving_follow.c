@@ -190,7 +190,7 @@ static void attach(struct saving *saving, struct oplog *log) {
         log != NULL && saving->log_kind == SAVING_LOG_MEMORY ? saving->log_folder : NULL;
     node_state_writable(node)->log_gates = log != NULL && saving->log_kind == SAVING_LOG_KEPT;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        node->workers[i]->appended = 0;
+        gate_forget_position(node->workers[i]);
         recording_configure(node->workers[i]);
         loop_wake(node->workers[i]->loop);
     }

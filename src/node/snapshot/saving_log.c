@@ -125,7 +125,7 @@ static void attach(const struct log_switch *change, struct oplog *log) {
     node_state_writable(node)->log_gates = false;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         if (!goes_on) {
-            node->workers[i]->appended = 0;
+            gate_forget_position(node->workers[i]);
             recording_configure(node->workers[i]);
         }
         loop_wake(node->workers[i]->loop);

@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "core/execute/request_walk.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/transactions/read_set.h"
 #include "node/forwarding/outlet.h"

@@ -365,11 +365,11 @@ enum participant_keeping participant_keep(struct connection *connection) {
         gate_add(worker);
         gate_follow(worker);
         participant->kept_log = state->log;
-        participant->kept_position = worker->appended;
+        participant->kept_position = worker->gate.appended;
         parking_wake_worker(worker, HOLD_KEEP); /* The WAL does not report this tick's append. */
     }
-    atomic_store(&worker->awaits_quorum, true);
-    atomic_store(&worker->awaits_log, true);
+    progress_await_quorum(worker);
+    progress_await_log(worker);
     const bool is_fit = forwarding_is_fit(worker);
     const struct tenure tenure =
         tenure_of(node->cluster->map->group, participant_shard(node)->epoch);

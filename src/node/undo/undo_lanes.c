@@ -7,6 +7,7 @@
 #include "core/store/cold/cold_sweep.h"
 #include "core/store/compression/compression_sweep.h"
 #include "node/worker/admission/admission.h"
+#include "node/worker/admission/node_refusals.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/compressing.h"
 #include "node/worker/cold/spilling.h"
@@ -98,7 +99,7 @@ static const char *obstacle_of(const struct worker *worker) {
     if (worker->is_paused) {
         return "writes are paused";
     }
-    if (worker->lacks_lease) {
+    if (worker->lease.is_lacking) {
         return "the cluster is down";
     }
     if (worker->log_has_failed || node_log_is_at_max(node)) {
@@ -341,7 +342,7 @@ static enum difference_status compare(struct lane *lane) {
         set_writing(lane, false);
         gate_append(worker);
         worker->executor.changes += call.changes;
-        lane->appended = worker->appended;
+        lane->appended = worker->gate.appended;
         lane->obstacle_since_us = 0;
     }
     if (status == DIFFERENCE_DONE) {

@@ -40,7 +40,8 @@ static bool is_no_one(const struct span *words) {
 static void become_primary(struct session *session) {
     struct server *server = session_server(session);
     if (replica_is_on(server->replica)) {
-        log_notice("MASTER MODE enabled (user request from '%s')", session->connection->peer);
+        log_notice("MASTER MODE enabled (user request from '%s')",
+                   session->connection->origin.peer);
         replica_set_option(server, session->args + 1);
         replica_promote(server->replica, true);
     } else {
@@ -79,7 +80,7 @@ static void become_replica(struct session *session) {
         return;
     }
     log_notice("REPLICAOF %s:%lld enabled (user request from '%s')", current->items[0],
-               (long long)port, session->connection->peer);
+               (long long)port, session->connection->origin.peer);
     replica_follow(server->replica, current->items[0], (uint16_t)port);
     reply_ok(session->reply);
 }

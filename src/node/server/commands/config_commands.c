@@ -20,6 +20,7 @@
 #include "node/worker/connection/denial_log.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/slots/slot_load.h"
+#include "node/worker/tick/tick.h"
 
 #include <string.h>
 
@@ -217,18 +218,9 @@ static void reset_worker(struct worker *worker) {
     if (worker_store(worker)->compression != NULL) {
         worker_store(worker)->compression->statistics = (struct compression_statistics){0};
     }
-    worker->work_max = (struct tick_work){0};
-    worker->tick_cpu_ns = (struct histogram){0};
-    worker->ticks = 0;
-    worker->urgent_tick = 0;
     worker->locks.borrowed = 0;
     worker->locks.busy = 0;
-    worker->busy_ns = 0;
-    worker->expire_us = 0;
-    worker->reads = 0;
-    worker->writes = 0;
-    worker->read_bytes = 0;
-    worker->written_bytes = 0;
+    worker_reset_tick_statistics(worker);
 }
 
 /* CONFIG RESETSTAT also forgets the counters that other nodes have reported. */

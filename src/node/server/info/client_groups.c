@@ -78,16 +78,16 @@ static void add_group(struct client_groups *groups, const struct client_group *g
 
 void client_groups_measure(struct connection *connection) {
     const int64_t now_ms = connection->home->steady_ms;
-    const int64_t since_ms =
-        connection->surveyed_ms == 0 ? connection->created_ms : connection->surveyed_ms;
+    const int64_t since_ms = connection->survey.time_ms == 0 ? connection->origin.created_ms
+                                                             : connection->survey.time_ms;
     if (now_ms - since_ms >= MOVING_RATE_INTERVAL_MS_MIN) {
-        const double commands = (double)(connection->commands - connection->surveyed_commands);
-        connection->commands_per_second =
-            moving_rate_next(connection->commands_per_second,
-                             moving_rate_weight(now_ms - since_ms, now_ms - connection->created_ms),
-                             commands * MS_PER_SECOND / (double)(now_ms - since_ms));
-        connection->surveyed_commands = connection->commands;
-        connection->surveyed_ms = now_ms;
+        const double commands = (double)(connection->commands - connection->survey.commands);
+        connection->survey.commands_per_second = moving_rate_next(
+            connection->survey.commands_per_second,
+            moving_rate_weight(now_ms - since_ms, now_ms - connection->origin.created_ms),
+            commands * MS_PER_SECOND / (double)(now_ms - since_ms));
+        connection->survey.commands = connection->commands;
+        connection->survey.time_ms = now_ms;
     }
 }
 
@@ -112,15 +112,15 @@ void client_groups_add_connection(struct client_groups *groups,
         group.memory_bytes = connection_memory_bytes(connection);
         group.last_command = connection->last_command;
     }
-    group.commands_per_second = connection->commands_per_second;
+    group.commands_per_second = connection->survey.commands_per_second;
     struct client_identity *identity = &group.identity;
-    const char *port = strrchr(connection->peer, ':');
-    const size_t host_bytes = port == NULL ? 0 : (size_t)(port - connection->peer);
-    memcpy(identity->host, connection->peer,
+    const char *port = strrchr(connection->origin.peer, ':');
+    const size_t host_bytes = port == NULL ? 0 : (size_t)(port - connection->origin.peer);
+    memcpy(identity->host, connection->origin.peer,
            host_bytes < CLIENT_GROUP_TEXT_BYTES ? host_bytes : CLIENT_GROUP_TEXT_BYTES - 1);
     copy_text(identity->user, connection->user->name);
-    copy_text(identity->name, connection->name);
-    copy_text(identity->library, connection->library_name);
+    copy_text(identity->name, connection->client.name);
+    copy_text(identity->library, connection->client.library_name);
     group.hash = hash_bytes(span_of(identity, sizeof(*identity)), 0);
     add_group(groups, &group);
 }

@@ -29,10 +29,12 @@ static void sample_clients(struct figures_samples *samples, const struct node *n
     uint64_t written_bytes = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *worker = node->workers[i];
-        commands += atomic_load_explicit(&worker->client_commands_seen, memory_order_relaxed);
-        read_bytes += atomic_load_explicit(&worker->client_read_bytes_seen, memory_order_relaxed);
-        written_bytes +=
-            atomic_load_explicit(&worker->client_written_bytes_seen, memory_order_relaxed);
+        commands +=
+            atomic_load_explicit(&worker->housekeeping.client_commands_seen, memory_order_relaxed);
+        read_bytes += atomic_load_explicit(&worker->housekeeping.client_read_bytes_seen,
+                                           memory_order_relaxed);
+        written_bytes += atomic_load_explicit(&worker->housekeeping.client_written_bytes_seen,
+                                              memory_order_relaxed);
     }
     rate_add(&samples->client_commands, commands, elapsed_us);
     rate_add(&samples->client_read_bytes, read_bytes, elapsed_us);
@@ -47,11 +49,13 @@ void figures_sample(struct figures_samples *samples, const struct node *node, in
     uint64_t busy_us = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *worker = node->workers[i];
-        commands += atomic_load_explicit(&worker->commands_seen, memory_order_relaxed);
-        read_bytes += atomic_load_explicit(&worker->read_bytes_seen, memory_order_relaxed);
-        written_bytes += atomic_load_explicit(&worker->written_bytes_seen, memory_order_relaxed);
-        ticks += atomic_load_explicit(&worker->ticks_seen, memory_order_relaxed);
-        busy_us += atomic_load_explicit(&worker->busy_us_seen, memory_order_relaxed);
+        commands += atomic_load_explicit(&worker->housekeeping.commands_seen, memory_order_relaxed);
+        read_bytes +=
+            atomic_load_explicit(&worker->housekeeping.read_bytes_seen, memory_order_relaxed);
+        written_bytes +=
+            atomic_load_explicit(&worker->housekeeping.written_bytes_seen, memory_order_relaxed);
+        ticks += atomic_load_explicit(&worker->housekeeping.ticks_seen, memory_order_relaxed);
+        busy_us += atomic_load_explicit(&worker->housekeeping.busy_us_seen, memory_order_relaxed);
     }
     int64_t elapsed_us = now_us - samples->last_us;
     if (samples->last_us != 0 && elapsed_us > 0) {

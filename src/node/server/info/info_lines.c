@@ -166,15 +166,15 @@ void info_keyspace(struct buffer *text, struct server *server, const struct tall
 }
 
 static double tick_us(const struct worker *worker, double share) {
-    return (double)histogram_quantile(&worker->tick_cpu_ns, share) / 1000;
+    return (double)histogram_quantile(&worker->tick.cpu_ns, share) / 1000;
 }
 
 void info_append_worker(struct buffer *text, const struct worker *worker) {
-    const struct tick_work *max = &worker->work_max;
+    const struct tick_work *max = &worker->tick.work_max;
     buffer_format(text,
                   "worker%u:ticks=%llu,requests=%llu,clients=%u,stores_borrowed=%llu"
                   ",stores_busy=%llu",
-                  worker->index, (unsigned long long)worker->ticks,
+                  worker->index, (unsigned long long)worker->tick.count,
                   (unsigned long long)worker->executor.commands_processed,
                   worker->connections_count, (unsigned long long)worker->locks.borrowed,
                   (unsigned long long)worker->locks.busy);
@@ -182,7 +182,7 @@ void info_append_worker(struct buffer *text, const struct worker *worker) {
                   ",tick_cpu_p50_us=%.3f,tick_cpu_p99_us=%.3f,tick_cpu_p999_us=%.3f"
                   ",tick_cpu_p9999_us=%.3f,tick_cpu_max_us=%.3f",
                   tick_us(worker, 0.5), tick_us(worker, 0.99), tick_us(worker, 0.999),
-                  tick_us(worker, 0.9999), (double)worker->tick_cpu_ns.max / 1000);
+                  tick_us(worker, 0.9999), (double)worker->tick.cpu_ns.max / 1000);
     buffer_format(text,
                   ",tick_requests_max=%llu,tick_reads_max=%llu,tick_read_bytes_max=%llu"
                   ",tick_writes_max=%llu,tick_written_bytes_max=%llu,tick_buckets_max=%llu,"
@@ -193,7 +193,7 @@ void info_append_worker(struct buffer *text, const struct worker *worker) {
                   (unsigned long long)max->written_bytes, (unsigned long long)max->buckets,
                   (unsigned long long)max->buried, (unsigned long long)max->evictions,
                   (unsigned long long)max->accepts, (unsigned long long)max->cut_bytes);
-    buffer_format(text, ",busy_usec=%llu\r\n", (unsigned long long)(worker->busy_ns / 1000));
+    buffer_format(text, ",busy_usec=%llu\r\n", (unsigned long long)(worker->tick.busy_ns / 1000));
 }
 
 /* Redis has a line for each I/O thread. Here the workers read and write the sockets. Under a
@@ -202,8 +202,8 @@ void info_threads(struct buffer *text, struct server *server) {
     for (uint32_t i = 0; i < server->node.worker_count; i++) {
         const struct worker *worker = server->node.workers[i];
         buffer_format(text, "io_thread_%u:clients=%u,reads=%llu,writes=%llu\r\n", i,
-                      worker->connections_count, (unsigned long long)worker->reads,
-                      (unsigned long long)worker->writes);
+                      worker->connections_count, (unsigned long long)worker->traffic.reads,
+                      (unsigned long long)worker->traffic.writes);
     }
 }
 

@@ -155,14 +155,14 @@ static void add_counters(struct tally *tally, const struct worker *worker) {
     sums->error_replies += executor->error_replies;
     sums->hits += executor->environment.hits;
     sums->misses += executor->environment.misses;
-    sums->read_bytes += worker->read_bytes + worker->work.read_bytes;
-    sums->written_bytes += worker->written_bytes + worker->work.written_bytes;
-    sums->reads += worker->reads;
-    sums->writes += worker->writes;
-    sums->writes_held += worker->writes_held;
-    sums->ticks += worker->ticks;
-    sums->busy_us += worker->busy_ns / 1000;
-    sums->expire_us += worker->expire_us;
+    sums->read_bytes += worker->traffic.read_bytes + worker->work.read_bytes;
+    sums->written_bytes += worker->traffic.written_bytes + worker->work.written_bytes;
+    sums->reads += worker->traffic.reads;
+    sums->writes += worker->traffic.writes;
+    sums->writes_held += worker->pacing.writes_held;
+    sums->ticks += worker->tick.count;
+    sums->busy_us += worker->tick.busy_ns / 1000;
+    sums->expire_us += worker->tick.expire_us;
     for (size_t i = 0; i < executor->statistics_count; i++) {
         sums->command_duration_us += tally_command_duration_us(&executor->statistics[i]);
     }
@@ -180,7 +180,7 @@ static void add_connection(struct tally *tally, const struct connection *connect
     tally->sums.subscribers +=
         connection->face != FACE_TUNNEL && pubsub_subscriptions(connection) > 0;
     tally->sums.watching_clients += client_info_watched_keys(connection) > 0;
-    tally->input_max = larger(tally->input_max, connection->input_capacity);
+    tally->input_max = larger(tally->input_max, connection->input.capacity);
     tally->output_max = larger(tally->output_max, connection_output_bytes(connection));
 }
 

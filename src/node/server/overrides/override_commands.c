@@ -72,12 +72,12 @@ bool override_commands_is_shared(const struct session *session) {
 
 bool override_commands_reply(struct session *session) {
     struct connection *connection = session->connection;
-    if (!connection->has_override_plan) {
+    if (!connection->plan.has_overrides) {
         reply_error(session->reply, "NOPERM The change was not stored, because the user may no "
                                     "longer run another command of this transaction");
         return false;
     }
-    const bool is_committed = cluster_plan_reply(connection->plan, session->reply);
+    const bool is_committed = cluster_plan_reply(connection->plan.wait, session->reply);
     if (connection->user == &user_deleted) {
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
     }

@@ -12,6 +12,7 @@
 #include "node/server/web/web.h"
 #include "node/worker/access/startup_logins.h"
 #include "node/worker/admission/admission.h"
+#include "node/worker/admission/node_refusals.h"
 
 /* A replica that has been silent for this long does not count for the write quorum. */
 #define REPLICA_SILENT_MS 3000

@@ -90,7 +90,7 @@ static bool is_channel_denied(const void *user, enum pubsub_kind kind, struct sp
  * the client after its reply. */
 static bool deletes_own_user(const struct connection *connection) {
     const struct remote_operation *operation = connection->remote.operation;
-    return connection->has_override_plan ||
+    return connection->plan.has_overrides ||
            (operation != NULL && operation->kind->deletes_user != NULL &&
             operation->kind->deletes_user(connection));
 }

@@ -1,12 +1,11 @@
 #include "node/worker/admission/admission.h"
 
 #include "base/io/clock.h"
-#include "base/io/files.h"
-#include "base/units.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/access/startup_logins.h"
 #include "node/worker/admission/feature_admission.h"
+#include "node/worker/admission/node_refusals.h"
 #include "node/worker/admission/pin_waits.h"
 #include "node/worker/admission/slot_admission.h"
 #include "node/worker/admission/slot_holds.h"
@@ -26,7 +25,6 @@
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/state/cluster.h"
-#include "node/worker/state/redirection.h"
 #include "node/worker/state/subscriptions.h"
 
 #include <string.h>
@@ -96,7 +94,7 @@ static struct request *next_request(const struct connection *connection) {
 /* Clients that wait for a ready key come first. The run stage has served those that need no
  * stop. */
 static enum admission for_ready_keys(const struct applicant *applicant) {
-    return hold_if(applicant->worker->serving_needs_stop, applicant, HOLD_READY_KEYS);
+    return hold_if(applicant->worker->serving.needs_stop, applicant, HOLD_READY_KEYS);
 }
 
 /* While memory runs out, a stop runs no further request before clients have been evicted. */
@@ -107,14 +105,14 @@ static enum admission for_client_eviction(const struct applicant *applicant) {
 /* During an overflow, a pipeline waits until its client has read the earlier replies. */
 static enum admission for_unread_replies(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
-    return hold_if(worker->overflows && overflow_holds(worker, applicant->connection), applicant,
-                   HOLD_OUTPUT);
+    return hold_if(worker->overflow.is_on && overflow_holds(worker, applicant->connection),
+                   applicant, HOLD_OUTPUT);
 }
 
 /* During an overflow, large replies are built one at a time. */
 static enum admission for_large_replies(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
-    return hold_if((worker->overflows || applicant->context == STOPPED) &&
+    return hold_if((worker->overflow.is_on || applicant->context == STOPPED) &&
                        large_replies_hold(worker, applicant->connection, applicant->request),
                    applicant, HOLD_LARGE_REPLY);
 }
@@ -122,7 +120,7 @@ static enum admission for_large_replies(const struct applicant *applicant) {
 /* During an overflow, writers and publishers wait until earlier pushes have been written. */
 static enum admission for_unsent_pushes(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
-    return hold_if(applicant->has_effects && worker->overflows &&
+    return hold_if(applicant->has_effects && worker->overflow.is_on &&
                        overflow_holds_writes(worker, applicant->connection),
                    applicant, HOLD_RECEIVERS);
 }
@@ -132,9 +130,7 @@ static enum admission for_log_space(const struct applicant *applicant) {
     if (!applicant->has_effects || !gate_awaits_space(applicant->worker)) {
         return ADMISSION_GRANTED;
     }
-    struct request *request = next_request(applicant->connection);
-    applicant->worker->writes_held += !request->is_late;
-    request->is_late = true;
+    write_pacing_count_held(applicant->worker, next_request(applicant->connection));
     return held_for(applicant->worker, HOLD_LOG_SPACE);
 }
 
@@ -266,7 +262,7 @@ static enum admission for_command(const struct applicant *applicant) {
 bool admission_check_user(struct worker *worker, struct connection *connection,
                           const struct queued_command *command) {
     /* The change was authorized before it was committed, and may have restricted its own user. */
-    if (connection->has_override_plan &&
+    if (connection->plan.has_overrides &&
         (command->command->command->rules & RULE_CHANGES_CONFIG) != 0) {
         return true;
     }
@@ -283,14 +279,6 @@ bool admission_check_user(struct worker *worker, struct connection *connection,
 /* ---- the state of node and worker ---- */
 
 #define WRITES (COMMAND_WRITE | COMMAND_MAY_REPLICATE)
-
-/* Whether the command has this need. EXEC has it only if its queue may. */
-static bool has_need(const struct connection *connection, const struct command_entry *entry,
-                     enum need need) {
-    return (needs_of_row(entry->command) & need) != 0 &&
-           ((entry->command->rules & RULE_RUNS_QUEUE) == 0 ||
-            transaction_may_need(connection, need));
-}
 
 /* Its flags (enum command_flag). What EXEC may change, and when, follows from its queue. */
 static unsigned flags_of(const struct worker *worker, const struct connection *connection,
@@ -328,192 +316,7 @@ static bool is_suspended(const struct worker *worker, const struct connection *c
     return is_paused_for(worker, flags_of(worker, connection, request));
 }
 
-#define LOADING "LOADING Redis is loading the dataset in memory"
-#define SNAPSHOT_FAILED                                                                            \
-    "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to "  \
-    "disk. Commands that may modify the data set are disabled, because this instance is "          \
-    "configured to report errors during writes if RDB snapshotting fails "                         \
-    "(stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB " \
-    "error."
-
-#define NO_REPLICAS "NOREPLICAS Not enough good replicas to write."
-
-#define REPLICAS_LACK_SPACE                                                                        \
-    "MISCONF A replica that the write quorum needs is out of disk space. Only commands that "      \
-    "delete data are accepted until a snapshot frees disk space: delete data, or free disk "       \
-    "space or raise log-size-max on the replica."
-
-/* Whether the connection's write quorum needs a replica that has space only for deletions. */
-static bool replicas_lack_space(const struct node *node, const struct connection *connection) {
-    const uint32_t members = quorum_gate_members_of(connection);
-    return members > 1 && quorum_lacks_space(&node->quorum, members - 1);
-}
-
-bool admission_has_replicas(const struct node *node) {
-    const struct worker_options *options = node->options;
-    int64_t wanted = options->min_replicas_to_write;
-    if (wanted == 0 || options->min_replicas_max_lag == 0 || !quorum_is_primary(&node->quorum)) {
-        return true;
-    }
-    return wanted <= QUORUM_MEMBERS_MAX &&
-           quorum_heard_ms(&node->quorum, (uint32_t)wanted) >= admission_heard_from_ms(node);
-}
-
-int64_t admission_heard_from_ms(const struct node *node) {
-    return clock_monotonic_us() / US_PER_MS - node->options->min_replicas_max_lag * MS_PER_SECOND;
-}
-
 #define SLOT_IS_MIGRATING "TRYAGAIN A slot is being migrated"
-#define READ_ONLY "READONLY You can't write against a read only replica."
-#define STALE_IN_SCRIPT "ERR Can not execute the command on a stale replica"
-
-/* CLIENT CAPA redirect. True: the reply sends the client to the primary. EXEC has that error as its
- * whole answer, and ends the transaction. */
-static bool redirect(struct worker *worker, struct connection *connection,
-                     const struct command_entry *entry, unsigned flags) {
-    bool is_exec = (entry->command->rules & RULE_RUNS_QUEUE) != 0;
-    if (!connection->follows_redirects || (connection->flags & CONNECTION_IN_SCRIPT) != 0) {
-        return false;
-    }
-    const char *error = redirection_find(worker->node, connection,
-                                         is_exec ? transaction_flags(worker, connection) : flags);
-    if (error == NULL) {
-        return false;
-    }
-    if (is_exec) {
-        transaction_drop(worker, connection);
-    }
-    size_t reply_at = connection->reply.buffer.length;
-    reply_error(&connection->reply, error);
-    refusal_count(worker, connection, entry, reply_at);
-    return true;
-}
-
-/* Refuses what a replica cannot do: writes, and reads while its data is stale or incomplete.
- * Returns true if the reply has the error. */
-static bool refuse_as_replica(struct worker *worker, struct connection *connection,
-                              const struct command_entry *entry, unsigned flags) {
-    const struct node *node = worker->node;
-    const char *refusal = NULL;
-    if (redirect(worker, connection, entry, flags)) {
-        return true;
-    }
-    if (node->options->replica_read_only && (flags & COMMAND_WRITE) != 0) {
-        refusal = READ_ONLY;
-    } else if ((flags & COMMAND_READONLY) != 0 && node->cluster != NULL &&
-               node->cluster->state.is_fenced) {
-        refusal = ADMISSION_DOWN;
-    } else if ((flags & COMMAND_STALE) == 0 && node_is_cut_off(node)) {
-        refusal =
-            (connection->flags & CONNECTION_IN_SCRIPT) != 0 ? STALE_IN_SCRIPT : ADMISSION_CUT_OFF;
-    } else if (node_has_flag(node, NODE_IS_INCOMPLETE) && (flags & COMMAND_LOADING) == 0 &&
-               has_need(connection, entry, NEED_ALL_SLOTS)) {
-        refusal = LOADING;
-    }
-    if (refusal != NULL) {
-        refusal_reply(worker, connection, entry, refusal);
-    }
-    return refusal != NULL;
-}
-
-/* Whether the command has the rule. EXEC has the rules that all of its queued writes have. */
-static bool writes_have_rule(const struct connection *connection, const struct command_entry *entry,
-                             unsigned rule) {
-    return (entry->command->rules & RULE_RUNS_QUEUE) != 0
-               ? connection->transaction == NULL ||
-                     (connection->transaction->needs.lacked_write_rules & rule) == 0
-               : (entry->command->rules & rule) != 0;
-}
-
-/* Whether the command only deletes, and the log still has room for deletions. FLUSHALL always
- * fits. */
-static bool may_delete(struct worker *worker, const struct connection *connection,
-                       const struct command_entry *entry) {
-    const struct node *node = worker->node;
-    if ((entry->command->rules & RULE_RUNS_QUEUE) != 0 &&
-        script_needs_of_queue(worker, connection).adds_data) {
-        return false;
-    }
-    return writes_have_rule(connection, entry, RULE_DELETES) &&
-           (writes_have_rule(connection, entry, RULE_FLUSHES_ALL) ||
-            node_state(node)->log == NULL ||
-            oplog_end_position(node_state(node)->log) < atomic_load(&node->deletions_end));
-}
-
-/* Whether the write does not run now, because it joins a transaction. */
-static bool is_only_queued(const struct connection *connection, const struct command_entry *entry) {
-    return connection_in_multi(connection) && (entry->command->rules & RULE_RUNS_QUEUE) == 0;
-}
-
-static void refuse_for_room(struct worker *worker, struct connection *connection,
-                            const struct command_entry *entry) {
-    struct buffer reason = BUFFER_EMPTY;
-    size_t reply_at = connection->reply.buffer.length;
-    worker->node->describe_shortage(worker->node, &reason);
-    reply_error_format(&connection->reply, "MISCONF %.*s", (int)reason.length, reason.bytes);
-    buffer_free(&reason);
-    refusal_end(worker, connection, entry, reply_at);
-}
-
-/* Refuses what the node cannot do now: commands that need the data while it is loading or fenced,
- * and writes while they cannot be kept. Returns true if the reply has the error. */
-__attribute__((noinline)) static bool refuse_for_state(struct worker *worker,
-                                                       struct connection *connection,
-                                                       const struct command_entry *entry,
-                                                       unsigned flags) {
-    const struct node *node = worker->node;
-    const struct node_state *state = node_state(node);
-    bool is_write = (flags & COMMAND_WRITE) != 0;
-    if (node_has_flag(node, NODE_IS_LOADING)) {
-        if ((flags & COMMAND_LOADING) != 0) {
-            return false;
-        }
-        refusal_reply(worker, connection, entry, LOADING);
-        return true;
-    }
-    if (node_is_led(node) && refuse_as_replica(worker, connection, entry, flags)) {
-        return true;
-    }
-    /* Reads without a key, such as SCAN, need no lease. */
-    if (worker->lacks_lease && (flags & COMMAND_READONLY) != 0 && node->cluster->state.is_fenced) {
-        refusal_reply(worker, connection, entry, ADMISSION_DOWN);
-        return true;
-    }
-    if (!is_write && (entry->command->rules & RULE_TELLS_HEALTH) == 0) {
-        return false;
-    }
-    bool deletes = may_delete(worker, connection, entry);
-    if (node_has_flag(node, NODE_REFUSES_WRITES) &&
-        !(deletes && node_has_flag(node, NODE_REFUSES_FOR_ROOM))) {
-        refusal_reply(worker, connection, entry, SNAPSHOT_FAILED);
-        return true;
-    }
-    if (node_log_is_at_max(node) && !deletes) {
-        refuse_for_room(worker, connection, entry);
-        return true;
-    }
-    if (is_write && !deletes && replicas_lack_space(node, connection)) {
-        refusal_reply(worker, connection, entry, REPLICAS_LACK_SPACE);
-        return true;
-    }
-    int error = state->log == NULL || !state->log_gates ? 0 : oplog_error(state->log);
-    if (error == 0 || (deletes && file_lacks_room(error))) {
-        bool is_refused = is_write && !admission_has_replicas(node);
-        if (is_refused) {
-            refusal_reply(worker, connection, entry, NO_REPLICAS);
-        } else if (is_write && error != 0 && !is_only_queued(connection, entry)) {
-            /* The reply must wait for the WAL even if this deletion changes nothing, because an
-             * earlier deletion of the same keys may not have been logged yet. */
-            connection->flags |= CONNECTION_HAS_WRITTEN;
-        }
-        return is_refused;
-    }
-    size_t reply_at = connection->reply.buffer.length;
-    reply_error_format(&connection->reply, "MISCONF Errors writing to the AOF file: %s",
-                       strerror(error));
-    refusal_end(worker, connection, entry, reply_at);
-    return true;
-}
 
 /* ---- the cluster ---- */
 
@@ -521,14 +324,14 @@ __attribute__((noinline)) static bool refuse_for_state(struct worker *worker,
 
 /* Whether the command needs the lease of a primary. EXEC also needs it for its watched keys. */
 static bool asks_for_lease(const struct connection *connection, const struct command_entry *entry) {
-    return has_need(connection, entry, NEED_LEASE) ||
+    return request_has_need(connection, entry, NEED_LEASE) ||
            ((entry->command->rules & RULE_RUNS_QUEUE) != 0 && transaction_watches(connection));
 }
 
 bool admission_queue_relies_on_lease(const struct worker *worker,
                                      const struct connection *connection) {
     const bool spares_reads =
-        worker->lacks_lease && worker->node->cluster->state.allows_reads_when_down;
+        worker->lease.is_lacking && worker->node->cluster->state.allows_reads_when_down;
     return transaction_watches(connection) ||
            transaction_may_need(connection, spares_reads ? NEED_STRICT_LEASE : NEED_LEASE);
 }
@@ -539,7 +342,7 @@ __attribute__((noinline)) static enum admission without_lease(struct worker *wor
                                                               struct connection *connection,
                                                               const struct command_entry *entry) {
     const struct cluster *cluster = worker->node->cluster;
-    if (worker->boot_ms < atomic_load(&cluster->refuses_from_ms)) {
+    if (worker->lease.boot_ms < atomic_load(&cluster->refuses_from_ms)) {
         return held_for(worker, HOLD_LEASE);
     }
     if ((entry->command->rules & RULE_RUNS_QUEUE) != 0
@@ -588,10 +391,10 @@ __attribute__((noinline)) static enum admission for_keyed_refusal(struct worker 
         return held_for(worker, HOLD_LOADING);
     }
     if (is_loading) {
-        refusal_reply(worker, connection, entry, LOADING);
+        refusal_reply(worker, connection, entry, ADMISSION_LOADING);
         return ADMISSION_REFUSED;
     }
-    if (worker->lacks_lease) {
+    if (worker->lease.is_lacking) {
         const enum admission admission = without_lease(worker, connection, entry);
         if (admission != ADMISSION_GRANTED) {
             return admission;
@@ -614,7 +417,7 @@ static enum admission for_slots(const struct applicant *applicant) {
     struct connection *connection = applicant->connection;
     const struct request *request = applicant->request;
     /* With a plan, EXEC was let through before its own commands changed the map. */
-    if (request->is_for_node || connection->plan != NULL) {
+    if (request->is_for_node || connection->plan.wait != NULL) {
         return ADMISSION_GRANTED;
     }
     struct buffer error = BUFFER_EMPTY;
@@ -768,7 +571,7 @@ static enum admission for_begun(const struct applicant *applicant) {
     const struct request *request = applicant->request;
     const bool is_committed = connection->gather.store_count != 0 ||
                               connection_has_exec_answers(connection) ||
-                              connection->has_override_plan;
+                              connection->plan.has_overrides;
     if (LIKELY(!is_committed &&
                (!request->is_step || remote_step_of(connection).needs_admission))) {
         return ADMISSION_GRANTED;
@@ -816,7 +619,7 @@ static enum admission for_busy_script(const struct applicant *applicant) {
     if (LIKELY(error == NULL) || !meets_state(applicant)) {
         return ADMISSION_GRANTED;
     }
-    return has_need(applicant->connection, applicant->request->command, NEED_IDLE)
+    return request_has_need(applicant->connection, applicant->request->command, NEED_IDLE)
                ? refuse(applicant, error)
                : ADMISSION_EXEMPT;
 }
@@ -834,8 +637,8 @@ static enum admission for_loading(const struct applicant *applicant) {
 static enum admission for_lease(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
     const struct request *request = applicant->request;
-    if (applicant->context == WOKEN || !worker->lacks_lease) {
-        return hold_if(worker->lacks_lease, applicant, HOLD_LEASE);
+    if (applicant->context == WOKEN || !worker->lease.is_lacking) {
+        return hold_if(worker->lease.is_lacking, applicant, HOLD_LEASE);
     }
     return !request->is_for_node && asks_for_lease(applicant->connection, request->command) &&
                    !node_has_flag(worker->node, NODE_IS_LOADING)
@@ -843,18 +646,18 @@ static enum admission for_lease(const struct applicant *applicant) {
                : ADMISSION_GRANTED;
 }
 
-/* Applies refuse_for_state(), and notes the result for the scripts of a transaction. */
+/* Applies node_refusals_apply(), and notes the result for the scripts of a transaction. */
 static enum admission for_state(const struct applicant *applicant) {
     struct connection *connection = applicant->connection;
-    connection->has_write_permit = false;
+    connection->permit.may_write = false;
     if (!meets_state(applicant)) {
         return ADMISSION_GRANTED;
     }
     const unsigned flags = refusal_flags_of(applicant->worker, connection, applicant->request);
-    if (refuse_for_state(applicant->worker, connection, applicant->request->command, flags)) {
+    if (node_refusals_apply(applicant->worker, connection, applicant->request->command, flags)) {
         return ADMISSION_REFUSED;
     }
-    connection->has_write_permit = (flags & COMMAND_WRITE) != 0;
+    connection->permit.may_write = (flags & COMMAND_WRITE) != 0;
     return ADMISSION_GRANTED;
 }
 
@@ -906,15 +709,15 @@ static enum admission for_queue(const struct applicant *applicant) {
  * not wait for it. False: it is not yet. */
 static bool plan_queue(struct worker *worker, struct connection *connection) {
     const struct node *node = worker->node;
-    if (connection->plan == NULL) {
+    if (connection->plan.wait == NULL) {
         if (node->plan_queue == NULL || !connection_in_multi(connection) ||
             connection->transaction->is_aborted ||
             !transaction_has_rule(connection, RULE_CHANGES_MAP)) {
             return true;
         }
-        connection->plan = node->plan_queue(worker, connection);
+        connection->plan.wait = node->plan_queue(worker, connection);
     }
-    return connection->plan->kind->is_there(connection, connection->plan);
+    return connection->plan.wait->kind->is_there(connection, connection->plan.wait);
 }
 
 /* Commits the overrides that a command or EXEC changes, before it runs. Returns false until the
@@ -922,19 +725,19 @@ static bool plan_queue(struct worker *worker, struct connection *connection) {
 static bool plan_overrides(struct worker *worker, struct connection *connection,
                            const struct request *request) {
     const struct node *node = worker->node;
-    if (connection->plan == NULL && node->plan_overrides != NULL) {
+    if (connection->plan.wait == NULL && node->plan_overrides != NULL) {
         const struct queued_command command = request_command(connection, request);
         const struct transaction *queue = connection->transaction;
         if (!connection_in_multi(connection)) {
-            connection->plan = node->plan_overrides(worker, connection, &command, 1);
+            connection->plan.wait = node->plan_overrides(worker, connection, &command, 1);
         } else if (node->cluster->shares_config && !queue->is_aborted && !queue->has_lost_watch) {
-            connection->plan =
+            connection->plan.wait =
                 node->plan_overrides(worker, connection, queue->commands, queue->commands_count);
         }
-        connection->has_override_plan = connection->plan != NULL;
+        connection->plan.has_overrides = connection->plan.wait != NULL;
     }
-    return connection->plan == NULL ||
-           connection->plan->kind->is_there(connection, connection->plan);
+    return connection->plan.wait == NULL ||
+           connection->plan.wait->kind->is_there(connection, connection->plan.wait);
 }
 
 /* A request that changes overrides or the topology waits until the cluster has committed that. */
@@ -993,7 +796,7 @@ __attribute__((noinline)) static enum admission at_maxmemory(struct worker *work
  * request for which the other workers stand still has waited before, and is not held again. */
 static enum admission for_memory(const struct applicant *applicant) {
     const enum removal_room room = worker_make_room(applicant->worker);
-    applicant->connection->had_memory = room != REMOVAL_NO_ROOM;
+    applicant->connection->permit.had_memory = room != REMOVAL_NO_ROOM;
     if (LIKELY(room == REMOVAL_ROOM)) {
         return ADMISSION_GRANTED;
     }
@@ -1075,11 +878,11 @@ static enum admission for_write_token(const struct applicant *applicant) {
 
 bool admission_script_lacks_memory(struct worker *worker, const struct connection *connection) {
     return worker_make_room(worker) == REMOVAL_NO_ROOM &&
-           !((connection->flags & CONNECTION_IN_EXEC) != 0 && connection->had_memory) &&
+           !((connection->flags & CONNECTION_IN_EXEC) != 0 && connection->permit.had_memory) &&
            !remote_step_of(connection).runs_part;
 }
 
-/* Applies refuse_for_state() to a command of a script that has not written yet, unless a refusal
+/* Applies node_refusals_apply() to a command of a script that has not written yet, unless a refusal
  * would split the transaction around the script. */
 static enum admission for_script_state(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
@@ -1089,14 +892,14 @@ static enum admission for_script_state(const struct applicant *applicant) {
         return ADMISSION_GRANTED;
     }
     const bool has_permit = (connection->flags & CONNECTION_IN_EXEC) != 0 &&
-                            connection->has_write_permit && !node_is_led(worker->node);
+                            connection->permit.may_write && !node_is_led(worker->node);
     if (has_permit || remote_step_of(connection).runs_part) {
         return ADMISSION_GRANTED;
     }
-    if (refuse_for_state(worker, connection, entry, entry->command->flags)) {
+    if (node_refusals_apply(worker, connection, entry, entry->command->flags)) {
         return ADMISSION_REFUSED;
     }
-    connection->has_write_permit |= (entry->command->flags & COMMAND_WRITE) != 0;
+    connection->permit.may_write |= (entry->command->flags & COMMAND_WRITE) != 0;
     return ADMISSION_GRANTED;
 }
 
@@ -1322,7 +1125,7 @@ __attribute__((flatten)) bool admission_lets_leave(const struct worker *worker,
                                                    const struct request *request) {
     const struct command_entry *entry = request->command;
     if (entry == NULL || !command_arity_fits(entry->command, request->args_count) ||
-        UNLIKELY(connection->has_override_plan || startup_logins_are_provisional(worker->node))) {
+        UNLIKELY(connection->plan.has_overrides || startup_logins_are_provisional(worker->node))) {
         return false;
     }
     return connection_has_exec_answers(connection) ||

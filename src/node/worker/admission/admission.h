@@ -47,10 +47,7 @@ enum activity {
 /* These bits are permanent on many nodes, so the shortcut climbs their rows instead of ending. */
 #define ACTIVE_IN_SHORTCUT ((unsigned)(ACTIVE_MEMORY | ACTIVE_COLD))
 
-#define ADMISSION_DOWN "CLUSTERDOWN The cluster is down"
 #define ADMISSION_OUT_OF_MEMORY "OOM command not allowed when used memory > 'maxmemory'."
-#define ADMISSION_CUT_OFF                                                                          \
-    "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
 
 /* Climbs the rows with ACTIVE_BACKLOG for the connection's next request, before it is dispatched.
  * Returns true if the request is held. */
@@ -150,12 +147,6 @@ admission_is_plain(const struct worker *worker, const struct connection *connect
 /* For EXEC on a primary of a cluster: whether its reply may leave only under the lease. */
 bool admission_queue_relies_on_lease(const struct worker *worker,
                                      const struct connection *connection);
-
-/* As many replicas as min-replicas-to-write asks for were heard within min-replicas-max-lag. */
-bool admission_has_replicas(const struct node *node);
-/* Who was heard since then, by clock_monotonic_us() / 1000, counts for that:
- * quorum_heard_since(). */
-int64_t admission_heard_from_ms(const struct node *node);
 
 /* A command that waited for a key may run now that the key is ready. It was admitted when it came,
  * and a write that was admitted just now has woken it: only what may hold up its own writes is

@@ -1,5 +1,6 @@
 #include "node/worker/admission/feature_admission.h"
 
+#include "node/worker/admission/node_refusals.h"
 #include "node/worker/request/client_transaction.h"
 #include "node/worker/request/databases.h"
 #include "node/worker/request/script_needs.h"

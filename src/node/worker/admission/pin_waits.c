@@ -385,7 +385,7 @@ void pin_waits_wake(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *worker = node->workers[i];
         if (worker != NULL &&
-            atomic_load_explicit(&worker->has_passed_over, memory_order_relaxed)) {
+            atomic_load_explicit(&worker->serving.has_passed_over, memory_order_relaxed)) {
             loop_wake(worker->loop); /* A blocked command may have its key now. */
         }
     }

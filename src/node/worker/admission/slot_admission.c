@@ -11,6 +11,7 @@
 #include "node/worker/request/script_evidence.h"
 #include "node/worker/request/script_footprint.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/read_leases.h"
 #include "node/worker/state/remote.h"
 
@@ -87,7 +88,7 @@ static bool is_in_whole_database(const struct inquiry *inquiry) {
 
 /* Whether the connection may name several slots of one shard in a request. */
 static bool may_cross_slots(const struct cluster *cluster, const struct connection *connection) {
-    return cluster->allows_cross_slot || connection->crosses_slots ||
+    return cluster->allows_cross_slot || connection->client.crosses_slots ||
            connection_sees_one_server(connection);
 }
 
@@ -492,7 +493,7 @@ static bool waits_for_holders(struct worker *worker, const struct inquiry *inqui
     if (LIKELY(!is_migrating(node->cluster, inquiry->slot)) || !node->cluster->is_primary) {
         return false;
     }
-    atomic_store(&worker->awaits_quorum, true);
+    progress_await_quorum(worker);
     return !read_leases_know_map(node);
 }
 

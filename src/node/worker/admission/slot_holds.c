@@ -93,20 +93,20 @@ static void window_is_due(void *context) {
 }
 
 bool slot_holds_window_is_due(struct worker *worker) {
-    return loop_timer_is_running(&worker->slow_timer) &&
-           worker->boot_ms - worker->slow_window_ms >= SLOT_HOLD_SLOW_PERIOD_MS;
+    return loop_timer_is_running(&worker->slow_window.timer) &&
+           worker->lease.boot_ms - worker->slow_window.opened_ms >= SLOT_HOLD_SLOW_PERIOD_MS;
 }
 
 /* Whether slowed writes may run in this millisecond. If not, sets a timer for the next chance. */
 static bool open_window(struct worker *worker) {
-    uint64_t passed_ms = worker->boot_ms - worker->slow_window_ms;
+    uint64_t passed_ms = worker->lease.boot_ms - worker->slow_window.opened_ms;
     if (passed_ms == 0 || passed_ms >= SLOT_HOLD_SLOW_PERIOD_MS) {
-        worker->slow_window_ms = worker->boot_ms;
+        worker->slow_window.opened_ms = worker->lease.boot_ms;
         return true;
     }
-    if (!loop_timer_is_running(&worker->slow_timer)) {
-        loop_timer_start(worker->loop, &worker->slow_timer, SLOT_HOLD_SLOW_PERIOD_MS - passed_ms, 0,
-                         window_is_due, worker);
+    if (!loop_timer_is_running(&worker->slow_window.timer)) {
+        loop_timer_start(worker->loop, &worker->slow_window.timer,
+                         SLOT_HOLD_SLOW_PERIOD_MS - passed_ms, 0, window_is_due, worker);
     }
     return false;
 }

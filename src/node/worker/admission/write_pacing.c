@@ -7,6 +7,7 @@
 #include "node/worker/request/client_transaction.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/deadlines.h"
+#include "node/worker/state/progress.h"
 
 /* A connection that logs less than this does not become heavy through small writes. */
 #define DECAY_BYTES_PER_MS 1024
@@ -55,7 +56,7 @@ static bool is_pacing(const struct worker *worker) {
     const struct node *node = worker->node;
     const struct node_state *state = node_state(node);
     return state->log != NULL && oplog_error(state->log) == 0 && !node_is_led(node) &&
-           !worker->lacks_lease && !node_log_is_at_max(node) && !node_flags_refuse(node);
+           !worker->lease.is_lacking && !node_log_is_at_max(node) && !node_flags_refuse(node);
 }
 
 bool write_pacing_may_retry(struct worker *worker) {
@@ -65,7 +66,7 @@ bool write_pacing_may_retry(struct worker *worker) {
         return true;
     }
     if (pacing->log_bytes != 0) {
-        atomic_store(&worker->awaits_log, true);
+        progress_await_log(worker);
         pacing->awaits_sync = syncer_is_behind(worker, pacing->log_bytes);
         if (!pacing->awaits_sync && !writer_is_behind(worker, pacing->log_bytes)) {
             return true;
@@ -74,7 +75,7 @@ bool write_pacing_may_retry(struct worker *worker) {
     if (pacing->lagging_members == 0) {
         return pacing->log_bytes == 0;
     }
-    atomic_store(&worker->awaits_quorum, true);
+    progress_await_quorum(worker);
     return !quorum_is_behind(node, pacing->lagging_members, pacing->quorum_bytes) ||
            pacing->quorum_due_us <= clock_monotonic_us();
 }
@@ -92,7 +93,8 @@ bool write_pacing_begin_tick(struct worker *worker) {
     *pacing = (struct worker_pacing){.last_held_bytes = pacing->held_bytes,
                                      .due_position = UINT64_MAX,
                                      .quorum_due_us = DEADLINE_NEVER,
-                                     .ignored_members = pacing->ignored_members};
+                                     .ignored_members = pacing->ignored_members,
+                                     .writes_held = pacing->writes_held};
     if (!is_pacing(worker) || !quorum_is_behind(node, pacing->ignored_members, 0)) {
         pacing->ignored_members = 0;
     }
@@ -101,7 +103,7 @@ bool write_pacing_begin_tick(struct worker *worker) {
         (is_pacing(worker) &&
          (writer_is_behind(worker, UINT64_MAX) || syncer_is_behind(worker, UINT64_MAX) ||
           quorum_is_behind(node, node_write_quorum(node), UINT64_MAX)));
-    pacing->check_position = is_needed ? 0 : worker->appended + PACING_HEAVY_BYTES;
+    pacing->check_position = is_needed ? 0 : worker->gate.appended + PACING_HEAVY_BYTES;
     return is_needed;
 }
 
@@ -112,7 +114,7 @@ static bool may_wait(const struct worker *worker, const struct connection *conne
                      const struct request *request) {
     const struct command *row = request->command->command;
     if (request_is_queued(connection, request) || request->is_step || request->awaits_pins ||
-        connection->plan != NULL || connection->requests->restore != NULL ||
+        connection->plan.wait != NULL || connection->requests->restore != NULL ||
         connection_has_exec_answers(connection) || !command_arity_fits(row, request->args_count)) {
         return false;
     }
@@ -163,7 +165,7 @@ static bool holds_for_log(struct worker *worker, uint64_t size_bytes) {
             pacing->log_bytes = size_bytes;
             /* The WAL may have advanced before the flag was set. It also reports no progress if
              * this worker writes its own batch. */
-            atomic_store(&worker->awaits_log, true);
+            progress_await_log(worker);
             if (oplog_batch_bytes(&worker->batch) != 0 ||
                 !(syncer_is_behind(worker, size_bytes) || writer_is_behind(worker, size_bytes))) {
                 loop_wake(worker->loop);
@@ -191,7 +193,7 @@ static bool holds_for_quorum(struct worker *worker, struct connection *connectio
     if (members <= 1 || (pacing->ignored_members != 0 && members >= pacing->ignored_members)) {
         return false;
     }
-    atomic_store(&worker->awaits_quorum, true);
+    progress_await_quorum(worker);
     if (members != pacing->lagging_members &&
         !quorum_is_behind(node, members, client->size_bytes)) {
         return false;
@@ -226,6 +228,11 @@ static enum wait_cause find_cause(struct worker *worker, struct connection *conn
     return holds_for_quorum(worker, connection) ? WAIT_FOR_QUORUM : WAIT_FOR_NOTHING;
 }
 
+void write_pacing_count_held(struct worker *worker, struct request *request) {
+    worker->pacing.writes_held += !request->is_late;
+    request->is_late = true;
+}
+
 enum wait_cause write_pacing_cause(struct worker *worker, struct connection *connection,
                                    struct request *request) {
     struct client_pacing *client = &connection->pacing;
@@ -249,9 +256,8 @@ enum wait_cause write_pacing_cause(struct worker *worker, struct connection *con
     if (client->due_position < worker->pacing.due_position) {
         worker->pacing.due_position = client->due_position;
     }
-    if (cause == WAIT_FOR_LOG && !request->is_late) {
-        request->is_late = true;
-        worker->writes_held++;
+    if (cause == WAIT_FOR_LOG) {
+        write_pacing_count_held(worker, request);
     }
     worker->pacing.held_bytes += size_bytes;
     worker->pacing.check_position = 0;

@@ -42,4 +42,7 @@ bool write_pacing_begin_tick(struct worker *worker);
 enum wait_cause write_pacing_cause(struct worker *worker, struct connection *connection,
                                    struct request *request);
 
+/* Counts a write that waits for the WAL, once for each request. */
+void write_pacing_count_held(struct worker *worker, struct request *request);
+
 #endif

@@ -170,7 +170,7 @@ void cold_batch_free(struct cold_batch *batch) {
 
 /* Whether the user of a started batch has not freed it, and the worker still runs. */
 static bool batch_is_wanted(const struct worker *worker, const struct cold_batch *batch) {
-    return atomic_load(&batch->references) > 1 && !worker->is_stopping;
+    return atomic_load(&batch->references) > 1 && !worker->tick.is_stopping;
 }
 
 /* Queues the batch for its next lane, or ends the batch if no read is left. */
@@ -460,7 +460,7 @@ void cold_reads_free(struct worker *worker) {
     if (reads == NULL) {
         return;
     }
-    ASSERT(worker->is_stopping);
+    ASSERT(worker->tick.is_stopping);
     loop_watch_stop(worker->loop, &reads->watch);
     read_queue_free(reads->queue);
     for (size_t i = 0; i < LANES; i++) {

@@ -92,7 +92,7 @@ bool compressing_exempts(struct worker *worker, const struct connection *connect
     const uint64_t ceiling = ceiling_of(node);
     const uint64_t limit =
         ceiling == NO_CEILING ? (uint64_t)node->store_options->maxmemory : ceiling;
-    const bool exempts = connection->input_length <= MODEST_INPUT_BYTES &&
+    const bool exempts = connection->input.length <= MODEST_INPUT_BYTES &&
                          worker->work.exempt_bytes + bytes <= TICK_EXEMPT_BYTES_MAX &&
                          shortage_can_compress(node) &&
                          node_counted_memory(node) <= limit + (uint64_t)spilling_margin(node) / 2;
@@ -209,7 +209,7 @@ static bool shrink(struct worker *worker, struct store *store) {
          compression_sweep_promises(store, store->heap.used_bytes))) {
         return true;
     }
-    if (worker->cron_is_due && worker->cron_runs % PROBE_PERIODS == 0 &&
+    if (worker->housekeeping.is_due && worker->housekeeping.runs % PROBE_PERIODS == 0 &&
         store->options->value_compression) {
         compression_sweep_probe(store);
     }
@@ -237,11 +237,12 @@ void compressing_step(struct worker *worker) {
     bool goes_on = compression_visit_is_due(store);
     store->compression->visits.added_bytes = 0;
     if (is_free) {
-        goes_on |= (worker->cron_is_due || !store->options->value_compression) && relax(store);
+        goes_on |=
+            (worker->housekeeping.is_due || !store->options->value_compression) && relax(store);
     } else if (shortage_exceeds(worker, -margin)) {
         goes_on |= shrink(worker, store);
     }
-    if (worker->cron_is_due) {
+    if (worker->housekeeping.is_due) {
         publish(store);
         if (!goes_on) {
             dictionaries_trim(&store->compression->dictionaries);

@@ -235,7 +235,7 @@ static void fetch_resume(struct worker *worker, struct fetch *fetch) {
     if (connection->home == worker && connection->is_away) {
         connection_arrived(connection);
     }
-    connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+    connection_move(connection, CONNECTION_RUNNABLE, &worker->queues.runnable);
 }
 
 /* Starts the queued fetches in their order, as far as the worker's budget allows. A batch that no
@@ -357,7 +357,7 @@ void fetching_begin_tick(struct worker *worker) {
 /* Whether the connection's output can wait for the replies that follow. Pushes cannot. */
 static bool output_can_wait(const struct connection *connection) {
     return connection_output_bytes(connection) < CONNECTION_OUTPUT_CHECK_BYTES &&
-           !connection->closes && !connection->is_gated && connection->passed_bytes == 0 &&
+           !connection->closes && !connection->is_gated && connection->output.passed_bytes == 0 &&
            (connection->flags & CONNECTION_QUORUM) == 0 && connection->face != FACE_TUNNEL &&
            connection->subscriptions == NULL && connection->tracker == NULL;
 }

@@ -63,7 +63,7 @@ static int64_t publish(const struct node *node, uint64_t stores) {
     for (; stores != 0; stores &= stores - 1) {
         struct worker *owner = node->workers[locks_first(stores)];
         growth += (int64_t)worker_store(owner)->heap.used_bytes -
-                  (int64_t)atomic_load_explicit(&owner->heap_bytes, memory_order_relaxed);
+                  (int64_t)atomic_load_explicit(&owner->usage.heap_bytes, memory_order_relaxed);
         worker_publish_heap(owner);
     }
     return growth;
@@ -162,7 +162,7 @@ void intake_prepare_effect(void *context, const struct effect_record *record) {
     } else {
         compression_sweep_note_arrival(store);
     }
-    if (store->heap.used_bytes > atomic_load(&owner->heap_bytes) + IMPORT_SLACK_BYTES) {
+    if (store->heap.used_bytes > atomic_load(&owner->usage.heap_bytes) + IMPORT_SLACK_BYTES) {
         intake_bound(node, worker_bit(owner), IMPORT_SLACK_BYTES + (size_t)spilling_margin(node));
     }
 }

@@ -173,7 +173,7 @@ void replay_fetch_prepare(void *context, const struct effect_record *record) {
         return;
     }
     const struct worker *owner = node->workers[node->keyspace->owners[record->slot]];
-    const uint64_t published = atomic_load_explicit(&owner->heap_bytes, memory_order_relaxed);
+    const uint64_t published = atomic_load_explicit(&owner->usage.heap_bytes, memory_order_relaxed);
     if (worker_store(owner)->heap.used_bytes > published + COLD_BUFFER_BYTES) {
         intake_bound(fetch->node, fetch->stores,
                      REPLAY_FETCH_BYTES_MAX + (size_t)spilling_margin(node));

@@ -93,7 +93,7 @@ void spilling_drill(struct worker *worker) {
 void spilling_step(struct worker *worker) {
     struct store *store = worker_store(worker);
     if (TARN_CHECKS) {
-        (worker->cron_is_due ? cold_drill_renew : cold_drill_step)(store);
+        (worker->housekeeping.is_due ? cold_drill_renew : cold_drill_step)(store);
     }
     review(worker, store);
     bool goes_on = is_due(worker) && !ask_idler_worker(worker) && sweep(worker, store);

@@ -21,7 +21,7 @@ void batch_memory_write_growing(struct worker *worker, const struct effect_recor
                                 record->key.length + effect->field.length +
                                 (effect->block == NULL ? effect->value.length : 0);
     if (needed_bytes > batch->bytes.capacity) {
-        atomic_fetch_add(&worker->batch_bytes, GROWTH_FACTOR * needed_bytes);
+        atomic_fetch_add(&worker->usage.batch_bytes, GROWTH_FACTOR * needed_bytes);
     }
     if (effect_write(&batch->bytes, record)) {
         oplog_batch_add_block(batch, effect->block);
@@ -52,25 +52,25 @@ static bool fits(const struct worker *worker, struct batch_size size) {
 bool batch_memory_reserve(struct worker *worker, const struct connection *connection) {
     const struct transaction *transaction = connection->transaction;
     if (LIKELY(transaction->queued_bytes <= HEADROOM_SMALL_BYTES)) {
-        worker->batch_allowed_bytes += transaction->queued_bytes;
+        worker->batch_memory.allowed_bytes += transaction->queued_bytes;
         return true;
     }
     const struct needs needs = transaction_needs(worker, connection);
     struct batch_size size = size_of(worker);
     size.bytes += needs.log_bytes;
     size.buffer_bytes += needs.log_buffer_bytes;
-    if (size.bytes > worker->batch_allowed_bytes && !fits(worker, size)) {
+    if (size.bytes > worker->batch_memory.allowed_bytes && !fits(worker, size)) {
         return false;
     }
-    worker->batch_allowed_bytes = size.bytes + HEADROOM_SMALL_BYTES;
+    worker->batch_memory.allowed_bytes = size.bytes + HEADROOM_SMALL_BYTES;
     return true;
 }
 
 bool batch_memory_check(struct worker *worker) {
     const struct batch_size size = size_of(worker);
-    worker->batch_is_refused = worker->batch_is_refused || !fits(worker, size);
-    if (!worker->batch_is_refused) {
-        worker->batch_allowed_bytes = headroom_next_check(size.bytes);
+    worker->batch_memory.is_refused = worker->batch_memory.is_refused || !fits(worker, size);
+    if (!worker->batch_memory.is_refused) {
+        worker->batch_memory.allowed_bytes = headroom_next_check(size.bytes);
     }
-    return !worker->batch_is_refused;
+    return !worker->batch_memory.is_refused;
 }

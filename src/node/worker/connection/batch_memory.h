@@ -34,7 +34,7 @@ static inline void batch_memory_write(struct worker *worker, const struct effect
 
 /* Begins the checks for a request. The records of earlier requests do not use up its allowance. */
 static inline void batch_memory_begin(struct worker *worker) {
-    worker->batch_allowed_bytes = oplog_batch_bytes(&worker->batch) + HEADROOM_SMALL_BYTES;
+    worker->batch_memory.allowed_bytes = oplog_batch_bytes(&worker->batch) + HEADROOM_SMALL_BYTES;
     worker->expanded_bytes = 0;
 }
 
@@ -47,15 +47,15 @@ bool batch_memory_check(struct worker *worker);
 
 /* Admits the request's next command. Returns false if it must be refused. */
 static inline bool batch_memory_admit(struct worker *worker, const struct command *command) {
-    return LIKELY(oplog_batch_bytes(&worker->batch) <= worker->batch_allowed_bytes) ||
-           worker->batch_allowed_bytes == 0 || (command->flags & COMMAND_WRITE) == 0 ||
+    return LIKELY(oplog_batch_bytes(&worker->batch) <= worker->batch_memory.allowed_bytes) ||
+           worker->batch_memory.allowed_bytes == 0 || (command->flags & COMMAND_WRITE) == 0 ||
            batch_memory_check(worker);
 }
 
 /* Ends the checks. */
 static inline void batch_memory_end(struct worker *worker) {
-    worker->batch_allowed_bytes = 0;
-    worker->batch_is_refused = false;
+    worker->batch_memory.allowed_bytes = 0;
+    worker->batch_memory.is_refused = false;
 }
 
 #endif

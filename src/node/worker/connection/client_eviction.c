@@ -80,7 +80,7 @@ static uint64_t measure(const struct worker *worker, bool is_emergency, size_t r
     LIST_FOR_EACH(link, &worker->connections) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
         if (connection->is_away) {
-            sum += is_emergency ? connection->away_bytes : 0;
+            sum += is_emergency ? connection->output.away_bytes : 0;
             continue;
         }
         struct victim victim = {.connection = connection, .bytes = weigh(connection, reply_weight)};
@@ -104,23 +104,27 @@ static uint64_t closing_bytes(const struct worker *worker) {
 }
 
 static void publish(struct worker *worker, uint64_t sum, size_t largest) {
-    atomic_store_explicit(&worker->connections_bytes, sum, memory_order_relaxed);
-    atomic_store_explicit(&worker->evictable_bytes, largest, memory_order_relaxed);
+    atomic_store_explicit(&worker->client_eviction.connections_bytes, sum, memory_order_relaxed);
+    atomic_store_explicit(&worker->client_eviction.evictable_bytes, largest, memory_order_relaxed);
 }
 
 /* Whether the node is over the limit, and no other worker has a larger connection to close. That
  * worker may be idle for a period, which in an emergency is too long for one above its share. */
 static bool is_my_turn(const struct worker *worker, uint64_t limit, bool is_emergency) {
     const struct node *node = worker->node;
-    uint64_t own = atomic_load_explicit(&worker->evictable_bytes, memory_order_relaxed);
-    if (is_emergency && atomic_load(&worker->connections_bytes) > limit / node->worker_count) {
+    uint64_t own =
+        atomic_load_explicit(&worker->client_eviction.evictable_bytes, memory_order_relaxed);
+    if (is_emergency &&
+        atomic_load(&worker->client_eviction.connections_bytes) > limit / node->worker_count) {
         own *= EMERGENCY_TURN_RATIO;
     }
     uint64_t sum = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *other = node->workers[i];
-        sum += atomic_load_explicit(&other->connections_bytes, memory_order_relaxed);
-        if (atomic_load_explicit(&other->evictable_bytes, memory_order_relaxed) > own) {
+        sum +=
+            atomic_load_explicit(&other->client_eviction.connections_bytes, memory_order_relaxed);
+        if (atomic_load_explicit(&other->client_eviction.evictable_bytes, memory_order_relaxed) >
+            own) {
             return false;
         }
     }
@@ -156,15 +160,17 @@ static void schedule(struct worker *worker, uint64_t limit) {
     uint64_t basis = allowance < CLIENT_EMERGENCY_BYTES ? allowance : CLIENT_EMERGENCY_BYTES;
     basis = limit != 0 && limit < basis ? limit : basis;
     basis = limit != client_memory_limit(worker->node) ? CRITICAL_BYTES : basis;
-    worker->clients_step_bytes = (int64_t)(basis / STEPS_PER_LIMIT / worker->node->worker_count +
-                                           worker->connections_count * STEP_BYTES_PER_CONNECTION);
-    worker->clients_due_bytes = memory_thread_bytes(&worker->memory) + worker->clients_step_bytes;
+    worker->client_eviction.step_bytes =
+        (int64_t)(basis / STEPS_PER_LIMIT / worker->node->worker_count +
+                  worker->connections_count * STEP_BYTES_PER_CONNECTION);
+    worker->client_eviction.due_bytes =
+        memory_thread_bytes(&worker->usage.thread) + worker->client_eviction.step_bytes;
 }
 
 /* Closes the worker's largest connections while all clients together exceed the limit. Returns
  * whether it has closed any. */
 static bool enforce(struct worker *worker, uint64_t limit) {
-    worker->pushed_bytes = 0;
+    worker->client_eviction.pushed_bytes = 0;
     if (limit == 0) {
         publish(worker, 0, 0);
         return false;

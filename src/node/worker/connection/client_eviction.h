@@ -48,16 +48,17 @@ void victim_evict(const struct victim *victim);
 /* Whether the worker has allocated enough since the last step for an early one. Freed memory also
  * calls for a step while other workers compare their requests with one of this worker. */
 static inline bool client_eviction_is_due(struct worker *worker) {
-    const int64_t bytes = memory_thread_bytes(&worker->memory);
-    if (UNLIKELY(bytes > worker->clients_due_bytes)) {
+    const int64_t bytes = memory_thread_bytes(&worker->usage.thread);
+    if (UNLIKELY(bytes > worker->client_eviction.due_bytes)) {
         return true;
     }
-    if (bytes + worker->clients_step_bytes < worker->clients_due_bytes) {
-        const int64_t due_bytes = bytes + worker->clients_step_bytes;
-        if (UNLIKELY(atomic_load_explicit(&worker->spared_bytes, memory_order_relaxed) != 0)) {
-            return worker->clients_due_bytes - due_bytes >= (int64_t)OUTPUT_PIECE_BYTES_MIN;
+    if (bytes + worker->client_eviction.step_bytes < worker->client_eviction.due_bytes) {
+        const int64_t due_bytes = bytes + worker->client_eviction.step_bytes;
+        if (UNLIKELY(atomic_load_explicit(&worker->overflow.spared_bytes, memory_order_relaxed) !=
+                     0)) {
+            return worker->client_eviction.due_bytes - due_bytes >= (int64_t)OUTPUT_PIECE_BYTES_MIN;
         }
-        worker->clients_due_bytes = due_bytes;
+        worker->client_eviction.due_bytes = due_bytes;
     }
     return false;
 }
@@ -70,19 +71,25 @@ bool client_eviction_is_urgent(struct worker *worker);
 static inline void client_eviction_note_arrival(const struct connection *connection) {
     const size_t bytes = connection->reply.buffer.length;
     if (UNLIKELY(bytes >= OUTPUT_PIECE_BYTES_MIN)) {
-        connection->home->clients_due_bytes -= (int64_t)bytes;
+        connection->home->client_eviction.due_bytes -= (int64_t)bytes;
     }
 }
 
 /* The slow half of client_eviction_note_pushes(). */
 void client_eviction_check_pushes(struct worker *worker);
 
+/* Counts memory that pushes have taken, without applying the limits. */
+static inline void client_eviction_count_pushes(struct worker *worker, size_t bytes) {
+    worker->client_eviction.pushed_bytes += bytes;
+}
+
 /* Counts memory that pushes to the worker's connections have taken, and applies the limits once it
  * adds up. One script can push any amount, also on the thread of another worker, whose allocations
  * this worker does not see. Any of the worker's connections may be closed. */
 static inline void client_eviction_note_pushes(struct worker *worker, size_t bytes) {
-    worker->pushed_bytes += bytes;
-    if (UNLIKELY(worker->pushed_bytes > (size_t)worker->clients_step_bytes)) {
+    client_eviction_count_pushes(worker, bytes);
+    if (UNLIKELY(worker->client_eviction.pushed_bytes >
+                 (size_t)worker->client_eviction.step_bytes)) {
         client_eviction_check_pushes(worker);
     }
 }

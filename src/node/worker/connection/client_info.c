@@ -93,9 +93,9 @@ static void append_identity(struct buffer *text, const struct connection *connec
         text,
         "id=%llu addr=%s laddr=%s fd=%d name=%s age=%lld idle=%lld flags=%s db=%u "
         "sub=%u psub=%u ssub=%u multi=%d watch=%u",
-        (unsigned long long)connection->id, connection->peer, connection->own,
-        connection->transport.fd, or_empty(connection->name),
-        (long long)(now_ms - connection->created_ms) / 1000,
+        (unsigned long long)connection->id, connection->origin.peer, connection->origin.own,
+        connection->transport.fd, or_empty(connection->client.name),
+        (long long)(now_ms - connection->origin.created_ms) / 1000,
         (long long)(now_ms - connection->last_active_ms) / 1000, flags, connection->database,
         pubsub_count(connection, PUBSUB_CHANNEL), pubsub_count(connection, PUBSUB_PATTERN),
         pubsub_count(connection, PUBSUB_SHARD_CHANNEL),
@@ -105,19 +105,19 @@ static void append_identity(struct buffer *text, const struct connection *connec
 
 static void append_memory(struct buffer *text, const struct connection *connection) {
     const struct reply *reply = &connection->reply;
-    size_t queued = connection->input_length - connection->parsed + pending_bytes(connection);
+    size_t queued = connection->input.length - connection->input.parsed + pending_bytes(connection);
     size_t multi = connection->transaction == NULL ? 0 : connection->transaction->queued_bytes;
     size_t held = quorum_gate_bytes(connection);
     size_t output = connection_output_bytes(connection) + held;
     /* The reply stands for Redis' fixed buffer, all else for its list. */
-    bool is_first = connection->pieces_count == 0;
-    size_t output_text = reply->buffer.length - (is_first ? connection->sent_text : 0);
-    uint32_t others =
-        connection->pieces_count + reply->blocks_count - (is_first ? connection->sent_blocks : 0);
+    bool is_first = connection->output.pieces_count == 0;
+    size_t output_text = reply->buffer.length - (is_first ? connection->output.sent_text : 0);
+    uint32_t others = connection->output.pieces_count + reply->blocks_count -
+                      (is_first ? connection->output.sent_blocks : 0);
     buffer_format(text,
                   " qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu rbs=%zu rbp=%zu obl=%zu "
                   "oll=%u omem=%zu tot-mem=%zu",
-                  queued, connection->input_capacity - connection->input_length,
+                  queued, connection->input.capacity - connection->input.length,
                   argument_bytes(connection), multi, reply->buffer.capacity, reply->buffer.capacity,
                   output_text, others, output - output_text, connection_memory_bytes(connection));
 }
@@ -125,17 +125,17 @@ static void append_memory(struct buffer *text, const struct connection *connecti
 /* Appends the fields that Redis has, without a newline. */
 static void append(struct buffer *text, const struct connection *connection, bool has_lost) {
     append_identity(text, connection, has_lost);
-    buffer_append_string(text, connection->follows_redirects ? " capa=r" : "");
+    buffer_append_string(text, connection->client.follows_redirects ? " capa=r" : "");
     append_memory(text, connection);
     buffer_format(text, " events=%s%s cmd=%s user=%s redir=%lld resp=%d lib-name=%s lib-ver=%s",
-                  connection->is_reading ? "r" : "", connection->is_writable ? "" : "w",
+                  connection->watch.is_reading ? "r" : "", connection->watch.is_writable ? "" : "w",
                   connection->last_command == NULL ? "NULL" : connection->last_command->full_name,
                   connection->user->name, (long long)tracker_redirect_id(connection),
-                  connection->reply.protocol, or_empty(connection->library_name),
-                  or_empty(connection->library_version));
+                  connection->reply.protocol, or_empty(connection->client.library_name),
+                  or_empty(connection->client.library_version));
     buffer_format(text, " io-thread=%u tot-net-in=%llu tot-net-out=%llu tot-cmds=%llu",
-                  connection->home->index, (unsigned long long)connection->read_bytes,
-                  (unsigned long long)connection->written_bytes,
+                  connection->home->index, (unsigned long long)connection->input.read_bytes,
+                  (unsigned long long)connection->output.written_bytes,
                   (unsigned long long)connection->commands);
 }
 
@@ -182,22 +182,22 @@ void client_info_append_running(struct buffer *text, const struct worker *worker
         "psub=0 ssub=0 multi=%d watch=%u qbuf=0 qbuf-free=0 argv-mem=%zu multi-mem=0 rbs=0 rbp=0 "
         "obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=%s user=%s redir=-1 resp=%d "
         "lib-name=%s lib-ver=%s io-thread=%u tot-net-in=0 tot-net-out=0 tot-cmds=%llu",
-        (unsigned long long)connection->id, connection->peer, connection->own,
-        connection->transport.fd, or_empty(connection->name),
-        (long long)(clock_monotonic_us() / 1000 - connection->created_ms) / 1000,
+        (unsigned long long)connection->id, connection->origin.peer, connection->origin.own,
+        connection->transport.fd, or_empty(connection->client.name),
+        (long long)(clock_monotonic_us() / 1000 - connection->origin.created_ms) / 1000,
         is_in_multi ? 'x' : 'N', connection->database,
         is_in_multi ? (int)connection->transaction->commands_count : -1,
         client_info_watched_keys(connection), argument_bytes(connection),
         connection->last_command->full_name, connection->user->name, connection->reply.protocol,
-        or_empty(connection->library_name), or_empty(connection->library_version),
+        or_empty(connection->client.library_name), or_empty(connection->client.library_version),
         connection->home->index, (unsigned long long)connection->commands);
 }
 
 /* Appends the fields that identify a client and its memory use, without any name that it chose. */
 static void append_redacted(struct buffer *text, const struct connection *connection) {
     buffer_format(text, "id=%llu addr=%s laddr=%s name=" LOG_REDACTED " db=%u",
-                  (unsigned long long)connection->id, connection->peer, connection->own,
-                  connection->database);
+                  (unsigned long long)connection->id, connection->origin.peer,
+                  connection->origin.own, connection->database);
     append_memory(text, connection);
     buffer_format(text, " cmd=%s user=" LOG_REDACTED,
                   connection->last_command == NULL ? "NULL" : connection->last_command->full_name);

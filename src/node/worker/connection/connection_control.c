@@ -26,7 +26,7 @@ void connection_close(struct connection *connection) {
     list_remove(&connection->link);
     list_push_back(&home->closing, &connection->link);
     home->connections_count--;
-    if (connection->is_lingering) {
+    if (connection->input.is_lingering) {
         atomic_fetch_sub(&home->node->counters.lingering_clients, 1);
     }
     if (connection->face == FACE_SENTINEL) {
@@ -49,21 +49,21 @@ void connection_suspend(struct connection *connection) {
     connection->counts_as_blocked =
         !list->items[list->next].is_step || remote_step_of(connection).needs_admission;
     atomic_fetch_add(&home->node->counters.blocked_clients, connection->counts_as_blocked);
-    connection_move(connection, CONNECTION_SUSPENDED, &home->suspended);
+    connection_move(connection, CONNECTION_SUSPENDED, &home->queues.suspended);
 }
 
 void connection_end_suspension(struct connection *connection) {
     if (connection_state(connection) == CONNECTION_SUSPENDED) {
         atomic_fetch_sub(&connection->home->node->counters.blocked_clients,
                          connection->counts_as_blocked);
-        connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
+        connection_move(connection, CONNECTION_RUNNABLE, &connection->home->queues.runnable);
     }
 }
 
 void worker_end_pause(struct worker *worker) {
     worker->is_paused = false;
-    while (!list_is_empty(&worker->suspended)) {
-        connection_end_suspension(connection_at(worker->suspended.next));
+    while (!list_is_empty(&worker->queues.suspended)) {
+        connection_end_suspension(connection_at(worker->queues.suspended.next));
     }
 }
 
@@ -82,18 +82,24 @@ void connection_close_if_left(struct connection *connection) {
 /* ---- the watch ---- */
 
 void connection_resume_reading(struct connection *connection) {
-    if (UNLIKELY(!connection->is_reading) && !connection->closes) {
-        connection->is_reading = true;
+    if (UNLIKELY(!connection->watch.is_reading) && !connection->closes) {
+        connection->watch.is_reading = true;
         transport_watch_change(&connection->transport,
-                               connection->is_writable ? LOOP_READ : LOOP_READ | LOOP_WRITE);
+                               connection->watch.is_writable ? LOOP_READ : LOOP_READ | LOOP_WRITE);
     }
 }
 
+void connection_await_space(struct connection *connection) {
+    connection->watch.is_writable = false;
+    transport_watch_change(&connection->transport,
+                           connection->watch.is_reading ? LOOP_READ | LOOP_WRITE : LOOP_WRITE);
+}
+
 size_t connection_memory_bytes(const struct connection *connection) {
-    size_t bytes = sizeof(*connection) + connection->input_capacity +
+    size_t bytes = sizeof(*connection) + connection->input.capacity +
                    reply_memory_bytes(&connection->deferred) +
                    reply_memory_bytes(&connection->reply) + connection_pieces_memory(connection) +
-                   connection->parser.arguments.capacity * sizeof(struct span) +
+                   connection->input.parser.arguments.capacity * sizeof(struct span) +
                    quorum_gate_memory_bytes(connection) + pubsub_memory_bytes(connection) +
                    tls_transport_ahead_bytes(&connection->transport);
     bytes += connection->remote.arriving_bytes + connection->remote.operation_bytes;
@@ -104,8 +110,8 @@ size_t connection_memory_bytes(const struct connection *connection) {
     if (connection->tracker != NULL) {
         bytes += sizeof(struct tracker) + connection->tracker->prefixes_bytes;
     }
-    if (connection->large != NULL) {
-        bytes += block_occupied_bytes(connection->large);
+    if (connection->input.large != NULL) {
+        bytes += block_occupied_bytes(connection->input.large);
     }
     if (connection->transaction != NULL) {
         bytes += sizeof(struct transaction) + connection->transaction->queued_bytes +

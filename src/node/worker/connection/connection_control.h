@@ -30,6 +30,13 @@ void worker_end_pause(struct worker *worker);
 /* Looks for input again, if that was paused while its requests waited or travelled. */
 void connection_resume_reading(struct connection *connection);
 
+/* The socket is full: asks the loop to report when it takes output again. */
+void connection_await_space(struct connection *connection);
+/* The read stage has reached the connection, so the loop's next report of input counts. */
+static inline void connection_end_readable(struct connection *connection) {
+    connection->watch.told = 0;
+}
+
 /* Whether the connection waits for other clients or nodes, possibly for ever: for BLPOP, WAIT, or
  * the end of CLIENT PAUSE. */
 bool connection_is_kept(const struct connection *connection);

@@ -42,4 +42,7 @@ bool connection_buffer_input(struct connection *connection, size_t bytes_max, bo
 /* Gives back what its input holds; for connection_free(). */
 void connection_input_free(struct connection *connection);
 
+/* Counts input that a tunnel has copied into the large argument itself. */
+void connection_count_bypass(struct connection *connection, size_t bytes);
+
 #endif

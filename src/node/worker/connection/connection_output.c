@@ -32,28 +32,28 @@ struct output_piece {
 };
 
 static struct output_piece *first_piece(const struct connection *connection) {
-    return LIST_ENTRY(connection->pieces.next, struct output_piece, link);
+    return LIST_ENTRY(connection->output.pieces.next, struct output_piece, link);
 }
 
 /* What is sent next. */
 static const struct reply *first_output(const struct connection *connection) {
-    return LIKELY(list_is_empty(&connection->pieces)) ? &connection->reply
-                                                      : &first_piece(connection)->reply;
+    return LIKELY(list_is_empty(&connection->output.pieces)) ? &connection->reply
+                                                             : &first_piece(connection)->reply;
 }
 
 /* What is sent next begins anew. */
 static void forget_sent(struct connection *connection) {
-    connection->sent_bytes = 0;
-    connection->sent_text = 0;
-    connection->sent_blocks = 0;
-    connection->sent_of_block = 0;
+    connection->output.sent_bytes = 0;
+    connection->output.sent_text = 0;
+    connection->output.sent_blocks = 0;
+    connection->output.sent_of_block = 0;
 }
 
 static void drop_first_piece(struct connection *connection) {
     struct output_piece *piece = first_piece(connection);
     list_remove(&piece->link);
-    connection->pieces_count--;
-    connection->pieces_bytes -= reply_bytes(&piece->reply);
+    connection->output.pieces_count--;
+    connection->output.pieces_bytes -= reply_bytes(&piece->reply);
     reply_free(&piece->reply);
     memory_free(piece);
     forget_sent(connection);
@@ -61,14 +61,14 @@ static void drop_first_piece(struct connection *connection) {
 
 size_t connection_pieces_memory(const struct connection *connection) {
     size_t bytes = 0;
-    LIST_FOR_EACH(link, &connection->pieces) {
+    LIST_FOR_EACH(link, &connection->output.pieces) {
         bytes += reply_memory_bytes(&LIST_ENTRY(link, struct output_piece, link)->reply);
     }
     return bytes;
 }
 
 void connection_pieces_free(struct connection *connection) {
-    while (!list_is_empty(&connection->pieces)) {
+    while (!list_is_empty(&connection->output.pieces)) {
         drop_first_piece(connection);
     }
 }
@@ -86,10 +86,10 @@ static void put_aside(struct connection *connection) {
     reply_init(reply, piece->reply.protocol);
     reply->bytes_max = piece->reply.bytes_max;
     reply->memory_max = piece->reply.memory_max;
-    list_push_back(&connection->pieces, &piece->link);
-    connection->pieces_count++;
-    atomic_store_explicit(&connection->home->has_large_buffers, true, memory_order_relaxed);
-    connection->pieces_bytes += reply_bytes(&piece->reply);
+    list_push_back(&connection->output.pieces, &piece->link);
+    connection->output.pieces_count++;
+    overflow_note_large_buffer(connection->home);
+    connection->output.pieces_bytes += reply_bytes(&piece->reply);
     if (connection->quorum != NULL) {
         quorum_gate_emptied(connection);
     }
@@ -109,9 +109,9 @@ static size_t output_parts(const struct connection *connection, struct iovec *pa
     const struct reply *reply = first_output(connection);
     size_t count = 0;
     size_t budget = write_bytes_max(connection);
-    size_t at = connection->sent_text;
-    uint32_t block_index = connection->sent_blocks;
-    size_t of_block = connection->sent_of_block;
+    size_t at = connection->output.sent_text;
+    uint32_t block_index = connection->output.sent_blocks;
+    size_t of_block = connection->output.sent_of_block;
     while (count < CONNECTION_WRITE_PARTS_MAX && budget > 0) {
         const struct reply_block *next =
             block_index < reply->blocks_count ? &reply->blocks[block_index] : NULL;
@@ -148,30 +148,30 @@ static size_t output_parts(const struct connection *connection, struct iovec *pa
 /* Notes that so many bytes went out. */
 static void output_sent(struct connection *connection, size_t sent) {
     const struct reply *reply = first_output(connection);
-    connection->sent_bytes += sent;
+    connection->output.sent_bytes += sent;
     while (sent > 0) {
-        const struct reply_block *next = connection->sent_blocks < reply->blocks_count
-                                             ? &reply->blocks[connection->sent_blocks]
+        const struct reply_block *next = connection->output.sent_blocks < reply->blocks_count
+                                             ? &reply->blocks[connection->output.sent_blocks]
                                              : NULL;
         size_t text_end = next == NULL ? reply->buffer.length : next->at;
         size_t step = 0;
-        if (connection->sent_text < text_end) {
-            size_t left = text_end - connection->sent_text;
+        if (connection->output.sent_text < text_end) {
+            size_t left = text_end - connection->output.sent_text;
             step = left < sent ? left : sent;
-            connection->sent_text += step;
+            connection->output.sent_text += step;
         } else {
             ASSERT(next != NULL);
-            size_t left = next->length - connection->sent_of_block;
+            size_t left = next->length - connection->output.sent_of_block;
             step = left < sent ? left : sent;
-            connection->sent_of_block += step;
-            if (connection->sent_of_block == next->length) {
-                connection->sent_of_block = 0;
-                connection->sent_blocks++;
+            connection->output.sent_of_block += step;
+            if (connection->output.sent_of_block == next->length) {
+                connection->output.sent_of_block = 0;
+                connection->output.sent_blocks++;
             }
         }
         sent -= step;
     }
-    if (reply != &connection->reply && connection->sent_bytes == reply_bytes(reply)) {
+    if (reply != &connection->reply && connection->output.sent_bytes == reply_bytes(reply)) {
         drop_first_piece(connection);
     }
 }
@@ -186,14 +186,14 @@ static void output_finished(struct connection *connection) {
     connection_pieces_free(connection);
     reply_clear(&connection->reply);
     forget_sent(connection);
-    connection->passed_bytes = 0;
+    connection->output.passed_bytes = 0;
     if (UNLIKELY(connection->quorum != NULL)) {
         quorum_gate_emptied(connection);
         if (!quorum_gate_is_empty(connection)) {
             return;
         }
     }
-    connection->soft_limit_since_ms = 0;
+    connection->output.soft_limit_since_ms = 0;
     if ((connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0) {
         if (connection->detachment != NULL && !connection->closes) {
             give_away(connection);
@@ -209,10 +209,10 @@ static void fail_output(struct connection *connection) {
         !transport_peer_has_left(&connection->transport)) {
         connection_close(connection);
     } else {
-        if (!connection->has_departed) {
+        if (!connection->output.has_departed) {
             overload_note_departure(connection->home);
         }
-        connection->has_departed = true;
+        connection->output.has_departed = true;
         output_finished(connection);
     }
 }
@@ -221,10 +221,10 @@ static void fail_output(struct connection *connection) {
 static struct network_result write_next(struct connection *connection, size_t *wanted) {
     const struct reply *reply = first_output(connection);
     if (LIKELY(reply->blocks_count == 0)) {
-        size_t left = reply->buffer.length - connection->sent_text;
+        size_t left = reply->buffer.length - connection->output.sent_text;
         *wanted = left < CONNECTION_WRITE_BYTES_MAX ? left : CONNECTION_WRITE_BYTES_MAX;
-        return transport_write(&connection->transport, reply->buffer.bytes + connection->sent_text,
-                               *wanted);
+        return transport_write(&connection->transport,
+                               reply->buffer.bytes + connection->output.sent_text, *wanted);
     }
     struct iovec parts[CONNECTION_WRITE_PARTS_MAX];
     size_t count = output_parts(connection, parts);
@@ -255,7 +255,7 @@ void connection_write(struct connection *connection) {
         connection_close_over_output(connection);
         return;
     }
-    if (!connection->is_writable || UNLIKELY(connection->remote.holds_output) ||
+    if (!connection->watch.is_writable || UNLIKELY(connection->remote.holds_output) ||
         is_uncounted(connection)) {
         put_aside(connection);
         return;
@@ -267,7 +267,7 @@ void connection_write(struct connection *connection) {
     }
     size_t wanted = 0;
     struct network_result result = write_next(connection, &wanted);
-    connection->home->writes++;
+    connection->home->traffic.writes++;
     connection->home->work.writes++;
     if (result.status != NETWORK_MOVED && result.status != NETWORK_WOULD_BLOCK) {
         fail_output(connection);
@@ -276,11 +276,11 @@ void connection_write(struct connection *connection) {
     if (result.bytes > 0) {
         connection->last_active_ms = connection->home->steady_ms;
     }
-    connection->written_bytes += result.bytes;
+    connection->output.written_bytes += result.bytes;
     connection->home->work.written_bytes += result.bytes;
     schedule_charge_bytes(&connection->account, result.bytes,
                           transport_is_tls(&connection->transport));
-    const size_t sent = connection->sent_bytes + result.bytes;
+    const size_t sent = connection->output.sent_bytes + result.bytes;
     if (UNLIKELY(sent >= OVERFLOW_CLIENT_BYTES_MIN) &&
         sent == reply_bytes(first_output(connection))) {
         large_replies_end_wait(connection); /* The buffer is freed only as a whole. */
@@ -290,14 +290,12 @@ void connection_write(struct connection *connection) {
         return;
     }
     output_sent(connection, result.bytes);
-    connection->passed_bytes = connection_output_bytes(connection);
+    connection_pass_output(connection);
     put_aside(connection);
     if (result.bytes == wanted) {
         connection_mark_output(connection); /* The budget is used up: the next tick goes on. */
     } else {
-        connection->is_writable = false;
-        transport_watch_change(&connection->transport,
-                               connection->is_reading ? LOOP_READ | LOOP_WRITE : LOOP_WRITE);
+        connection_await_space(connection);
     }
 }
 
@@ -383,11 +381,12 @@ void connection_take_deferred(struct connection *connection) {
 void connection_leave(struct connection *connection) {
     connection->account.was_heavy =
         schedule_classify(&connection->home->schedule, &connection->account, 0);
-    connection->away_bytes = connection_output_bytes(connection) < CONNECTION_OUTPUT_CHECK_BYTES
-                                 ? 0
-                                 : connection_memory_bytes(connection);
+    connection->output.away_bytes =
+        connection_output_bytes(connection) < CONNECTION_OUTPUT_CHECK_BYTES
+            ? 0
+            : connection_memory_bytes(connection);
     connection->is_away = true;
-    connection->away_class = connection_class(connection);
+    connection->output.away_class = connection_class(connection);
 }
 
 void connection_arrived(struct connection *connection) {
@@ -440,10 +439,10 @@ void connection_check_output_limit(struct connection *connection) {
                    (limit->hard_bytes != 0 && bytes >= (size_t)limit->hard_bytes) ||
                    is_stranger_with_much(connection);
     if (limit->soft_bytes == 0 || bytes < (size_t)limit->soft_bytes) {
-        connection->soft_limit_since_ms = 0;
-    } else if (connection->soft_limit_since_ms == 0) {
-        connection->soft_limit_since_ms = now_ms;
-    } else if (now_ms - connection->soft_limit_since_ms > limit->soft_seconds * 1000) {
+        connection->output.soft_limit_since_ms = 0;
+    } else if (connection->output.soft_limit_since_ms == 0) {
+        connection->output.soft_limit_since_ms = now_ms;
+    } else if (now_ms - connection->output.soft_limit_since_ms > limit->soft_seconds * 1000) {
         is_over = true;
     }
     if (is_over && connection->reply.memory_max != 0 &&
@@ -457,7 +456,7 @@ void connection_check_output_limit(struct connection *connection) {
 void connection_end_over_limit(const struct worker *worker, struct connection *connection) {
     enum client_class class = connection->home == worker && !connection->is_away
                                   ? connection_class(connection)
-                                  : connection->away_class;
+                                  : connection->output.away_class;
     int64_t most = worker->node->options->client_output_buffer_limit[class].hard_bytes;
     if (connection->face == FACE_TUNNEL ||
         (connection_output_bytes(connection) >= TRANSIT_BYTES_MIN &&
@@ -482,7 +481,7 @@ void connection_close_over_output(struct connection *connection) {
     if (connection->is_away) {
         /* The rest of it is another worker's for now. */
         log_warning("Client id=%llu addr=%s%s", (unsigned long long)connection->id,
-                    connection->peer, reason);
+                    connection->origin.peer, reason);
     } else {
         client_info_log(LOG_WARNING, "Client ", connection, reason);
     }
@@ -500,5 +499,5 @@ void connection_drop_output(struct connection *connection) {
     connection_pieces_free(connection);
     reply_free(&connection->reply);
     forget_sent(connection);
-    connection->passed_bytes = 0;
+    connection->output.passed_bytes = 0;
 }

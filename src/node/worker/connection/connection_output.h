@@ -10,6 +10,11 @@
 /* Writes what there is, within the tick's budget. */
 void connection_write(struct connection *connection);
 
+/* Notes that all present output has passed the gates, and waits only for the socket. */
+static inline void connection_pass_output(struct connection *connection) {
+    connection->output.passed_bytes = connection_output_bytes(connection);
+}
+
 /* The connection has output: queue it for the write stage. At home. */
 void connection_mark_output(struct connection *connection);
 

@@ -24,16 +24,16 @@ bool gate_is_write(const struct call *call) {
 
 /* Moves a connection's last write to the end of a WAL whose offsets may have changed. */
 static void rebase_last_change(const struct node *node, struct connection *connection) {
-    const bool is_reported = connection->last_change == connection->standby_change &&
+    const bool is_reported = connection->last_change == connection->standby.change &&
                              (connection->flags & CONNECTION_WROTE) == 0;
-    connection->has_doubtful_write |=
+    connection->standby.has_doubtful_write |=
         !is_reported && connection->face == FACE_OWN && node_is_led(node);
     connection->last_change = connection->last_change == 0 ? 0 : node_state(node)->all_changed;
-    connection->standby_change = is_reported ? connection->last_change : 0;
+    connection->standby.change = is_reported ? connection->last_change : 0;
 }
 
 void gate_follow_log(struct worker *worker) {
-    ASSERT(worker->changed_count == 0 && !worker->has_changed_all);
+    ASSERT(worker->gate.changed_count == 0 && !worker->gate.has_changed_all);
     struct node *node = worker->node;
     const struct node_state *state = node_state(node);
     const struct store *store = worker_store(worker);
@@ -58,14 +58,14 @@ void gate_follow_log(struct worker *worker) {
 /* The recorded effects stand before this position of the log: notes that for what they changed. */
 static void settle(struct worker *worker, uint64_t position) {
     struct node *node = worker->node;
-    worker->group_is_open = false;
-    worker->appended = position;
-    for (uint32_t i = 0; i < worker->changed_count; i++) {
-        node_slot_writable(node, worker->changed_slots[i])->changed = position;
+    worker->gate.group.is_open = false;
+    worker->gate.appended = position;
+    for (uint32_t i = 0; i < worker->gate.changed_count; i++) {
+        node_slot_writable(node, worker->gate.changed_slots[i])->changed = position;
     }
-    worker->changed_count = 0;
-    if (UNLIKELY(worker->has_changed_all)) {
-        worker->has_changed_all = false;
+    worker->gate.changed_count = 0;
+    if (UNLIKELY(worker->gate.has_changed_all)) {
+        worker->gate.has_changed_all = false;
         node_state_writable(node)->all_changed = position;
     }
 }
@@ -82,7 +82,7 @@ void gate_append(struct worker *worker) {
     const struct node_state *state = node_state(node);
     bool has_effects = oplog_batch_bytes(&worker->batch) != 0;
     if (!has_effects &&
-        (state->log == NULL || LIKELY(worker->appended <= oplog_end_position(state->log)))) {
+        (state->log == NULL || LIKELY(worker->gate.appended <= oplog_end_position(state->log)))) {
         return;
     }
     int64_t began_us = clock_coarse_us();
@@ -134,7 +134,7 @@ bool gate_awaits_space(struct worker *worker) {
     if (!log_is_full(state)) {
         return false;
     }
-    atomic_store(&worker->awaits_log, true);
+    progress_await_log(worker);
     return log_is_full(state);
 }
 
@@ -155,7 +155,8 @@ static bool may_leave(const struct worker *worker, const struct connection *conn
  * that they can find the new primary. */
 static bool is_deposed_by_disk(const struct worker *worker) {
     return worker->node->cluster != NULL &&
-           (worker->lacks_lease || node_state(worker->node)->is_replica) && disk_watch_is_hung();
+           (worker->lease.is_lacking || node_state(worker->node)->is_replica) &&
+           disk_watch_is_hung();
 }
 
 /* Output waits for the log. Answers its error once that is so old that who waits is told, or 0. */
@@ -163,14 +164,14 @@ static int due_error(struct worker *worker) {
     int error = log_gates(worker->node) ? oplog_error(node_state(worker->node)->log) : 0;
     error = error == 0 && is_deposed_by_disk(worker) ? ETIMEDOUT : error;
     if (error == 0) {
-        worker->gated_due_us = DEADLINE_NEVER;
+        worker->gate.due_us = DEADLINE_NEVER;
         return 0;
     }
-    if (worker->gated_due_us == DEADLINE_NEVER) {
-        worker->gated_due_us = deadline_us_in(GATE_FAILURE_MS);
-        deadlines_add(worker, worker->gated_due_us);
+    if (worker->gate.due_us == DEADLINE_NEVER) {
+        worker->gate.due_us = deadline_us_in(GATE_FAILURE_MS);
+        deadlines_add(worker, worker->gate.due_us);
     }
-    return worker->gated_due_us <= clock_monotonic_us() ? error : 0;
+    return worker->gate.due_us <= clock_monotonic_us() ? error : 0;
 }
 
 /* The connection's output so far waits for nothing any more. */
@@ -192,8 +193,8 @@ bool gate_holds(struct worker *worker, struct connection *connection) {
         return false;
     }
     /* What was let go before and did not fit into the socket goes on. */
-    if (connection->passed_bytes > 0 &&
-        connection_output_bytes(connection) <= connection->passed_bytes) {
+    if (connection->output.passed_bytes > 0 &&
+        connection_output_bytes(connection) <= connection->output.passed_bytes) {
         return false;
     }
     gate_carry(worker, connection);
@@ -205,14 +206,14 @@ bool gate_holds(struct worker *worker, struct connection *connection) {
         return true; /* The last reply is not whole. Its end brings the connection here again. */
     }
     /* Asks to be woken, then looks again: the log may have gone on in between. */
-    atomic_store(&worker->awaits_log, true);
+    progress_await_log(worker);
     if (may_leave(worker, connection)) {
         let_pass(connection);
         return false;
     }
     connection->is_gated = true;
     connection->waits.gated_since_us = worker->executor.clock_us();
-    list_push_back(&worker->gated, &connection->write_link);
+    list_push_back(&worker->gate.gated, &connection->write_link);
     due_error(worker); /* It may have failed before, and tell of nothing new. */
     return true;
 }
@@ -232,7 +233,7 @@ static void deny(struct connection *connection, int error) {
 
 struct reply_mark gate_first_held(const struct connection *connection) {
     const struct reply *reply = &connection->reply;
-    const size_t held_bytes = connection_output_bytes(connection) - connection->passed_bytes;
+    const size_t held_bytes = connection_output_bytes(connection) - connection->output.passed_bytes;
     const size_t all_bytes = reply_bytes(reply);
     struct reply_mark mark = {.at = held_bytes < all_bytes ? all_bytes - held_bytes : 0};
     while (mark.blocks_count < reply->blocks_count &&
@@ -277,7 +278,7 @@ static void let_go(struct connection *connection) {
     connection->is_gated = false;
     parking_wake_connection(connection, HOLD_BIT(HOLD_GATE));
     let_pass(connection);
-    connection->passed_bytes = connection_output_bytes(connection);
+    connection_pass_output(connection);
     if (connection->closes) {
         return;
     }
@@ -290,19 +291,23 @@ static void let_go(struct connection *connection) {
     }
     if (!connection->is_away && connection->blocked != NULL && connection->blocked->is_over) {
         /* blocking_step() follows, and writes the reply that had to wait. */
-        connection_move(connection, CONNECTION_OVERDUE, &connection->home->overdue);
+        connection_move(connection, CONNECTION_OVERDUE, &connection->home->queues.overdue);
     }
 }
 
 void gate_open_step(struct worker *worker) {
-    worker->gated_may_go = false;
-    if (LIKELY(list_is_empty(&worker->gated))) {
+    const bool has_leftovers = worker->gate.may_go;
+    worker->gate.may_go = false;
+    if (LIKELY(list_is_empty(&worker->gate.gated))) {
         return;
     }
     const struct node *node = worker->node;
-    atomic_store(&worker->awaits_log, true);
+    progress_await_log(worker);
     int error = due_error(worker);
-    for (struct list *link = worker->gated.next; link != &worker->gated;) {
+    if (!worker->progress.is_new && !has_leftovers && error == 0) {
+        return;
+    }
+    for (struct list *link = worker->gate.gated.next; link != &worker->gate.gated;) {
         struct connection *connection = LIST_ENTRY(link, struct connection, write_link);
         link = link->next;
         bool must_wait = !connection->closes && log_gates(node) && !may_leave(worker, connection);
@@ -310,7 +315,7 @@ void gate_open_step(struct worker *worker) {
             continue;
         }
         if (worker_has_no_writes_left(worker)) {
-            worker->gated_may_go = true;
+            worker->gate.may_go = true;
             break;
         }
         if (must_wait) {
@@ -318,10 +323,10 @@ void gate_open_step(struct worker *worker) {
         }
         let_go(connection);
     }
-    if (list_is_empty(&worker->gated)) {
+    if (list_is_empty(&worker->gate.gated)) {
         if (parking_is_empty(worker, HOLD_KEEP)) {
-            atomic_store(&worker->awaits_log, false);
+            progress_ignore_log(worker);
         }
-        worker->gated_due_us = DEADLINE_NEVER;
+        worker->gate.due_us = DEADLINE_NEVER;
     }
 }

@@ -29,6 +29,7 @@
 #ifndef TARN_WORKER_GATE_H
 #define TARN_WORKER_GATE_H
 
+#include "node/worker/connection/batch_memory.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/state/worker.h"
 
@@ -41,8 +42,42 @@ void gate_follow_log(struct worker *worker);
 /* The effects to come are not of the group of those before: another request, another key that
  * goes. */
 static inline void gate_begin_group(struct worker *worker) {
-    worker->group_is_open = false;
-    worker->group_is_watched = false;
+    worker->gate.group.is_open = false;
+    worker->gate.group.is_watched = false;
+}
+
+/* Adds a log record to the open group, or begins a group with it. */
+static inline void gate_record(struct worker *worker, struct effect_record *record) {
+    record->is_joined = worker->gate.group.is_open;
+    worker->gate.group.is_open = true;
+    batch_memory_write(worker, record);
+}
+
+/* Notes that the group may need a change note: store/notes.h. */
+static inline void gate_watch_group(struct worker *worker) {
+    worker->gate.group.is_watched = true;
+}
+
+/* Continues a group that other requests have interrupted. */
+static inline void gate_resume_group(struct worker *worker, struct record_group group) {
+    worker->gate.group = group;
+}
+
+/* Notes a change of all slots that is not in the log yet. */
+static inline void gate_open_all(struct worker *worker) {
+    worker->gate.has_changed_all = true;
+}
+
+/* Makes the worker's replies wait at least for this log position. */
+static inline void gate_follow_position(struct worker *worker, uint64_t position) {
+    if (worker->gate.appended < position) {
+        worker->gate.appended = position;
+    }
+}
+
+/* The node has another log, in which the worker has appended nothing. Under a stop. */
+static inline void gate_forget_position(struct worker *worker) {
+    worker->gate.appended = 0;
 }
 
 /* The call is of a command that may write: a client that is told of an effect of others need not
@@ -57,7 +92,7 @@ void gate_append(struct worker *worker);
 /* Others may have appended what this worker's replies show from here on. */
 static inline void gate_follow(struct worker *worker) {
     if (node_state(worker->node)->log != NULL) {
-        worker->appended = oplog_open_position(node_state(worker->node)->log);
+        worker->gate.appended = oplog_open_position(node_state(worker->node)->log);
     }
 }
 
@@ -69,7 +104,7 @@ static inline void gate_open_slot(struct worker *worker, uint16_t slot) {
     uint64_t *changed = &node_slot_writable(worker->node, slot)->changed;
     if (*changed != GATE_SLOT_OPEN) {
         *changed = GATE_SLOT_OPEN;
-        worker->changed_slots[worker->changed_count++] = slot;
+        worker->gate.changed_slots[worker->gate.changed_count++] = slot;
     }
 }
 
@@ -88,7 +123,7 @@ static inline void gate_look(const struct worker *worker, struct connection *con
         return;
     }
     uint64_t changed = node_slot(node, slot)->changed;
-    if (changed == GATE_SLOT_OPEN || worker->has_changed_all) {
+    if (changed == GATE_SLOT_OPEN || worker->gate.has_changed_all) {
         connection->flags |= CONNECTION_FOLLOWS;
     } else {
         gate_raise(connection, changed > node_state(node)->all_changed
@@ -101,7 +136,7 @@ static inline void gate_look(const struct worker *worker, struct connection *con
 static inline void gate_note_change(const struct worker *worker, struct connection *connection) {
     if ((connection->flags & CONNECTION_WROTE) != 0) {
         connection->flags &= ~(unsigned)CONNECTION_WROTE;
-        connection->last_change = worker->appended;
+        connection->last_change = worker->gate.appended;
     }
 }
 
@@ -111,7 +146,7 @@ static inline void gate_carry(const struct worker *worker, struct connection *co
     gate_note_change(worker, connection);
     if ((connection->flags & CONNECTION_FOLLOWS) != 0) {
         connection->flags &= ~(unsigned)CONNECTION_FOLLOWS;
-        gate_raise(connection, worker->appended);
+        gate_raise(connection, worker->gate.appended);
     }
     if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0)) {
         quorum_gate_settle(worker, connection);

@@ -108,7 +108,7 @@ bool large_replies_hold(struct worker *worker, const struct connection *connecti
         return false;
     }
     if (node_is_stopped(worker->node)) {
-        connection->home->overflows = true; /* The request then waits without asking for stops. */
+        overflow_begin(connection->home); /* The request then waits without asking for stops. */
     }
     deadlines_add(worker, deadline_us_in(OVERFLOW_RETRY_MS));
     return true;

@@ -33,7 +33,7 @@ struct link_candidate {
  * it would take that for the reply to a RESTORE that may have succeeded. */
 static void refuse(struct connection *connection) {
     atomic_fetch_add(&connection->home->node->counters.connections_rejected, 1);
-    if (connection->is_writable && !connection->candidate->is_for_migrate) {
+    if (connection->watch.is_writable && !connection->candidate->is_for_migrate) {
         transport_write(&connection->transport, MAXCLIENTS_ERROR, strlen(MAXCLIENTS_ERROR));
     }
     connection_close(connection);
@@ -143,7 +143,7 @@ bool link_candidate_screen(struct connection *connection) {
     struct link_candidate *candidate = connection->candidate;
     const struct request_list *list = connection->requests;
     if (!candidate->has_greeted) {
-        const struct span input = span_of(connection->input, connection->input_length);
+        const struct span input = span_of(connection->input.bytes, connection->input.length);
         candidate->is_tool = span_starts_with(input, span_of_string(RESERVED_MARK));
         candidate->has_greeted = candidate->is_tool || is_greeting(input);
     }

@@ -8,7 +8,7 @@
 
 /* The protocol of `deferred` is always the client's: connection_set_protocol(). */
 bool maintenance_is_wanted(const struct connection *connection) {
-    return connection->maintenance != MAINTENANCE_OFF && connection->deferred.protocol == 3 &&
+    return connection->maintenance.wish != MAINTENANCE_OFF && connection->deferred.protocol == 3 &&
            connection_takes_pushes(connection);
 }
 
@@ -22,10 +22,10 @@ bool maintenance_can_name(struct span host) {
 }
 
 void maintenance_end(struct connection *connection, const char *word, int64_t number) {
-    if (!connection->is_in_maintenance) {
+    if (!connection->maintenance.has_begun) {
         return;
     }
-    connection->is_in_maintenance = false;
+    connection->maintenance.has_begun = false;
     struct reply *reply = connection_push_reply(connection);
     reply_push(reply, 2);
     reply_bulk_string(reply, word);
@@ -41,7 +41,7 @@ static int64_t failover_number(const struct node *node) {
 }
 
 static void push_failing_over(struct connection *connection, int64_t number) {
-    connection->is_in_maintenance = true;
+    maintenance_note_push(connection, true);
     struct reply *reply = connection_push_reply(connection);
     reply_push(reply, 3);
     reply_bulk_string(reply, "FAILING_OVER");
@@ -55,7 +55,7 @@ void maintenance_failover_begins(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         LIST_FOR_EACH(link, &node->workers[i]->connections) {
             struct connection *connection = LIST_ENTRY(link, struct connection, link);
-            if (maintenance_is_wanted(connection) && !connection->is_in_maintenance &&
+            if (maintenance_is_wanted(connection) && !connection->maintenance.has_begun &&
                 maintenance_has_room(connection)) {
                 push_failing_over(connection, failover_number(node));
             }
@@ -85,7 +85,7 @@ static bool can_reach(const struct connection *connection,
     return maintenance_can_name(span_of_string(host)) && is_tls == successor->is_tls &&
            (connection->flags & CONNECTION_UNIX) == 0 &&
            (!is_loopback || (connection->flags & CONNECTION_LOCAL) != 0) &&
-           !(is_tls && connection->maintenance == MAINTENANCE_BY_NAME && is_ipv4(host));
+           !(is_tls && connection->maintenance.wish == MAINTENANCE_BY_NAME && is_ipv4(host));
 }
 
 static void push_moving(struct connection *connection,
@@ -95,7 +95,7 @@ static void push_moving(struct connection *connection,
     reply_bulk_string(reply, "MOVING");
     reply_integer(reply, number);
     reply_integer(reply, MAINTENANCE_SECONDS);
-    if (connection->maintenance == MAINTENANCE_NO_ENDPOINT) {
+    if (connection->maintenance.wish == MAINTENANCE_NO_ENDPOINT) {
         reply_null(reply);
     } else {
         struct buffer endpoint = BUFFER_EMPTY;
@@ -110,7 +110,8 @@ static bool is_to_move(const struct connection *connection,
                        const struct maintenance_successor *successor) {
     return successor != NULL && maintenance_has_room(connection) &&
            !has_state_to_lose(connection) &&
-           (connection->maintenance == MAINTENANCE_NO_ENDPOINT || can_reach(connection, successor));
+           (connection->maintenance.wish == MAINTENANCE_NO_ENDPOINT ||
+            can_reach(connection, successor));
 }
 
 void maintenance_failover_ends(const struct node *node,

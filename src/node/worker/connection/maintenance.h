@@ -27,6 +27,18 @@
 /* The seconds in FAILING_OVER and MOVING: how long the client is to be patient. */
 #define MAINTENANCE_SECONDS 15
 
+/* Sets the client's wish. Without one, a begin gets no end. */
+static inline void maintenance_set_wish(struct connection *connection, enum maintenance_wish wish) {
+    connection->maintenance.wish = wish;
+    connection->maintenance.has_begun &= wish != MAINTENANCE_OFF;
+}
+
+/* Notes that the push of a begin or an end is about to be sent. */
+static inline void maintenance_note_push(struct connection *connection, bool is_begin) {
+    ASSERT_IN_TESTS(!is_begin || !connection->maintenance.has_begun);
+    connection->maintenance.has_begun = is_begin;
+}
+
 /* Whether the connection gets the pushes. */
 bool maintenance_is_wanted(const struct connection *connection);
 /* Whether the connection gets a push that is not an end. */

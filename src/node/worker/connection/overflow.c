@@ -19,7 +19,7 @@
 #define BURST_ALLOWANCES 2
 /* A round of disconnections during a burst covers this fraction of the receivers' memory. */
 #define BURST_ROUND_PART 4
-/* Each period, the peak in worker.settled_bytes falls by this fraction. */
+/* Each period, the peak in worker.overflow.settled_bytes falls by this fraction. */
 #define SETTLED_DECAY_PART 8
 /* While each worker's clients have less, their growth needs no measurement of its own. */
 #define LARGE_BUFFERS_BYTES ((size_t)1024 * 1024)
@@ -46,7 +46,7 @@ uint64_t overflow_burst_bytes_max(const struct node *node) {
     }
     uint64_t used_bytes = node_heap_bytes(node);
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        const uint64_t settled_bytes = atomic_load(&node->workers[i]->settled_bytes);
+        const uint64_t settled_bytes = atomic_load(&node->workers[i]->overflow.settled_bytes);
         used_bytes = settled_bytes > used_bytes ? settled_bytes : used_bytes;
     }
     const uint64_t allowance = overflow_allowance(node);
@@ -78,8 +78,9 @@ static uint64_t excess_of(const struct node *node) {
 
 bool overflow_may_exceed_allowance(const struct worker *worker) {
     const struct node *node = worker->node;
-    const int64_t growth = node_unmeasured_bytes(node) + memory_thread_bytes(&worker->memory) -
-                           atomic_load(&worker->thread_bytes);
+    const int64_t growth = node_unmeasured_bytes(node) +
+                           memory_thread_bytes(&worker->usage.thread) -
+                           atomic_load(&worker->usage.thread_bytes);
     return excess_over(node, used_bytes_of(node) + (growth > 0 ? (uint64_t)growth : 0), 1) > 0;
 }
 
@@ -102,36 +103,37 @@ static bool is_subject(const struct connection *connection) {
 static bool take_input(struct worker *worker, struct connection *connection) {
     const uint64_t half = overflow_allowance(worker->node) / 2;
     const uint64_t bytes_max = half < INPUT_BYTES_MAX ? half : INPUT_BYTES_MAX;
-    const bool is_full = connection->input_length >= bytes_max || connection->large != NULL;
-    if (!is_full && (connection->input_length < OVERFLOW_CLIENT_BYTES_MIN ||
-                     worker->sender_id == connection->id || excess_of(worker->node) < half)) {
+    const bool is_full = connection->input.length >= bytes_max || connection->input.large != NULL;
+    if (!is_full &&
+        (connection->input.length < OVERFLOW_CLIENT_BYTES_MIN ||
+         worker->overflow.sender_id == connection->id || excess_of(worker->node) < half)) {
         if (connection_buffer_input(connection, bytes_max, false)) {
             connection_resume_reading(connection);
         }
         return false;
     }
-    if (connection->is_reading) {
+    if (connection->watch.is_reading) {
         return false; /* A held connection stops watching its socket when input arrives. */
     }
     /* The client waits for the server, so it has not stalled. */
     connection->last_active_ms = worker->steady_ms;
-    if (worker->sender_id == 0) {
-        worker->sender_id = connection->id;
+    if (worker->overflow.sender_id == 0) {
+        worker->overflow.sender_id = connection->id;
     }
-    return is_full && worker->sender_id == connection->id;
+    return is_full && worker->overflow.sender_id == connection->id;
 }
 
 /* Ends the sender's turn once it has read its replies, or has left. */
 static void review_sender(struct worker *worker) {
     LIST_FOR_EACH(link, &worker->connections) {
         const struct connection *connection = LIST_ENTRY(link, struct connection, link);
-        if (connection->id == worker->sender_id &&
+        if (connection->id == worker->overflow.sender_id &&
             (connection->is_away ||
              connection_output_bytes(connection) >= OVERFLOW_CLIENT_BYTES_MIN)) {
             return;
         }
     }
-    worker->sender_id = 0;
+    worker->overflow.sender_id = 0;
 }
 
 /* The output of a gather, and output that forwarding holds, leaves only after the next request. */
@@ -142,14 +144,15 @@ bool overflow_holds(struct worker *worker, struct connection *connection) {
     }
     if (connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN ||
         excess_of(worker->node) == 0) {
-        worker->sender_id = worker->sender_id == connection->id ? 0 : worker->sender_id;
+        worker->overflow.sender_id =
+            worker->overflow.sender_id == connection->id ? 0 : worker->overflow.sender_id;
         return false;
     }
     return !take_input(worker, connection);
 }
 
 bool overflow_hurries(const struct connection *connection) {
-    return connection->home->overflows && connection->is_writable &&
+    return connection->home->overflow.is_on && connection->watch.is_writable &&
            client_gets_pushes(connection) &&
            connection_output_bytes(connection) >= CONNECTION_OUTPUT_CHECK_BYTES;
 }
@@ -157,7 +160,7 @@ bool overflow_hurries(const struct connection *connection) {
 bool overflow_awaits_writes(const struct worker *worker) {
     LIST_FOR_EACH(link, &worker->writable) {
         const struct connection *receiver = LIST_ENTRY(link, struct connection, write_link);
-        if (!receiver->is_away && !receiver->closes && receiver->passed_bytes > 0 &&
+        if (!receiver->is_away && !receiver->closes && receiver->output.passed_bytes > 0 &&
             overflow_hurries(receiver)) {
             return true;
         }
@@ -189,7 +192,7 @@ enum fault {
 static bool has_stalled(const struct connection *connection) {
     const struct worker *home = connection->home;
     const int64_t idle_ms = home->steady_ms - connection->last_active_ms;
-    if (connection->is_writable) {
+    if (connection->watch.is_writable) {
         return idle_ms >= OVERFLOW_STALL_MS;
     }
     const bool is_repeated =
@@ -204,15 +207,16 @@ static enum fault fault_of(const struct connection *connection, size_t bytes,
     const enum connection_state state = connection_state(connection);
     const bool is_large = bytes >= OVERFLOW_CLIENT_BYTES_MIN;
     const bool is_sending =
-        (connection->large != NULL || connection->input_length > connection->parsed ||
+        (connection->input.large != NULL || connection->input.length > connection->input.parsed ||
          connection_in_multi(connection)) &&
         (state == CONNECTION_IDLE || state == CONNECTION_READABLE) &&
         connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN;
-    const bool is_awaited = !connection->is_writable || (is_sending && state == CONNECTION_IDLE);
+    const bool is_awaited =
+        !connection->watch.is_writable || (is_sending && state == CONNECTION_IDLE);
     if (is_large && is_awaited && has_stalled(connection)) {
         return FAULT_STALLED;
     }
-    if (!connection->is_writable && client_gets_pushes(connection)) {
+    if (!connection->watch.is_writable && client_gets_pushes(connection)) {
         return FAULT_BEHIND;
     }
     /* Compression and tiered storage will make room for the request. */
@@ -222,7 +226,7 @@ static enum fault fault_of(const struct connection *connection, size_t bytes,
 /* Whether another worker receives a request of more than `bytes`. The lower index wins a tie. */
 static bool is_surpassed(const struct worker *worker, size_t bytes) {
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
-        const size_t other = atomic_load(&worker->node->workers[i]->spared_bytes);
+        const size_t other = atomic_load(&worker->node->workers[i]->overflow.spared_bytes);
         if (i < worker->index ? other >= bytes : i > worker->index && other > bytes) {
             return true;
         }
@@ -259,7 +263,7 @@ static uint64_t find_suspects(struct worker *worker, enum removal_means means,
         sum += spared.bytes;
         spared.bytes = 0;
     }
-    atomic_store(&worker->spared_bytes, spared.bytes);
+    atomic_store(&worker->overflow.spared_bytes, spared.bytes);
     return sum;
 }
 
@@ -282,17 +286,17 @@ static void disconnect(struct worker *worker, enum removal_means means, uint64_t
     }
 }
 
-/* Renews worker.settled_bytes, and lets it decay if a period has passed. */
+/* Renews worker.overflow.settled_bytes, and lets it decay if a period has passed. */
 static void note_settled(struct worker *worker, bool decays) {
     const uint64_t counted_bytes = node_counted_memory(worker->node);
     const uint64_t burst_bytes = shared_pushes_bytes(worker);
     const uint64_t bytes = counted_bytes > burst_bytes ? counted_bytes - burst_bytes : 0;
-    uint64_t peak_bytes = atomic_load(&worker->settled_bytes);
+    uint64_t peak_bytes = atomic_load(&worker->overflow.settled_bytes);
     peak_bytes -= decays ? peak_bytes / SETTLED_DECAY_PART : 0;
-    atomic_store(&worker->settled_bytes, bytes > peak_bytes ? bytes : peak_bytes);
+    atomic_store(&worker->overflow.settled_bytes, bytes > peak_bytes ? bytes : peak_bytes);
 }
 
-/* Renews worker.has_large_buffers. */
+/* Renews worker.overflow.has_large_buffers. */
 static void note_buffers(struct worker *worker) {
     size_t bytes = 0;
     for (const struct list *link = worker->connections.next;
@@ -300,14 +304,14 @@ static void note_buffers(struct worker *worker) {
         const struct connection *connection = LIST_ENTRY(link, struct connection, link);
         bytes += connection->is_away ? 0 : connection_memory_bytes(connection);
     }
-    atomic_store(&worker->has_large_buffers, bytes >= LARGE_BUFFERS_BYTES);
+    atomic_store(&worker->overflow.has_large_buffers, bytes >= LARGE_BUFFERS_BYTES);
 }
 
 /* Whether client buffers can explain a worker's allocations, which are mostly log records
  * otherwise. Any worker's clients can: a write may replace a value that their replies refer to. */
 static bool has_large_buffers(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        if (atomic_load(&node->workers[i]->has_large_buffers)) {
+        if (atomic_load(&node->workers[i]->overflow.has_large_buffers)) {
             return true;
         }
     }
@@ -325,16 +329,16 @@ static enum removal_means means_against_excess(const struct worker *worker) {
  * only at the end of the period. */
 void overflow_review(struct worker *worker, bool has_grown) {
     struct node *node = worker->node;
-    if (worker->sender_id != 0) {
+    if (worker->overflow.sender_id != 0) {
         review_sender(worker);
     }
     if (node->store_options->maxmemory == 0) {
-        worker->overflows = false;
-        atomic_store(&worker->spared_bytes, 0);
+        worker->overflow.is_on = false;
+        atomic_store(&worker->overflow.spared_bytes, 0);
         return;
     }
     note_settled(worker, !has_grown);
-    if (has_grown || atomic_load(&worker->has_large_buffers)) {
+    if (has_grown || atomic_load(&worker->overflow.has_large_buffers)) {
         note_buffers(worker);
     }
     if ((has_grown && has_large_buffers(node)) || excess_of(node) > 0) {
@@ -344,13 +348,13 @@ void overflow_review(struct worker *worker, bool has_grown) {
         }
     }
     const uint64_t excess = excess_of(node);
-    worker->overflows = excess_over(node, used_bytes_of(node), URGENT_PART) > 0;
+    worker->overflow.is_on = excess_over(node, used_bytes_of(node), URGENT_PART) > 0;
     const enum removal_means means =
         excess > 0 ? means_against_excess(worker) : REMOVAL_BY_EVICTING;
     if (means != REMOVAL_BY_EVICTING) {
         disconnect(worker, means, excess);
     } else {
-        atomic_store(&worker->spared_bytes, 0);
+        atomic_store(&worker->overflow.spared_bytes, 0);
     }
 }
 
@@ -360,9 +364,9 @@ void overflow_review(struct worker *worker, bool has_grown) {
  * not been measured yet, exceeds the allowance. */
 static void disconnect_slow(struct worker *worker) {
     const struct node *node = worker->node;
-    const int64_t growth = memory_thread_bytes(&worker->memory) -
-                           (worker->clients_due_bytes - worker->clients_step_bytes);
-    if (growth <= worker->clients_step_bytes) {
+    const int64_t growth = memory_thread_bytes(&worker->usage.thread) -
+                           (worker->client_eviction.due_bytes - worker->client_eviction.step_bytes);
+    if (growth <= worker->client_eviction.step_bytes) {
         return;
     }
     const enum removal_means means = shortage_means_of(worker);

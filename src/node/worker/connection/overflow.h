@@ -55,8 +55,18 @@ bool overflow_may_exceed_allowance(const struct worker *worker);
 /* Whether the rules apply to the connection. */
 bool overflow_applies_to(const struct connection *connection);
 
-/* Sets worker.overflows, and disconnects clients if necessary. Called at the end of a tick: once a
- * period, and with has_grown when the worker has allocated a fraction of the allowance. */
+/* Notes that a connection of the worker has put output aside, so the next review measures. */
+static inline void overflow_note_large_buffer(struct worker *worker) {
+    atomic_store_explicit(&worker->overflow.has_large_buffers, true, memory_order_relaxed);
+}
+
+/* Begins the worker's reactions before its next review. Under a stop. */
+static inline void overflow_begin(struct worker *worker) {
+    worker->overflow.is_on = true;
+}
+
+/* Sets worker.overflow.is_on, and disconnects clients if necessary. Called at the end of a tick:
+ * once a period, and with has_grown when the worker has allocated a fraction of the allowance. */
 void overflow_review(struct worker *worker, bool has_grown);
 /* The same for a burst of pushes within one tick, from a script, a transaction or another worker's
  * backlog. No key is evicted meanwhile, so slow clients are disconnected at twice the allowance
@@ -74,7 +84,7 @@ bool overflow_hurries(const struct connection *connection);
  * because each evicted key may cause further pushes. */
 bool overflow_awaits_writes(const struct worker *worker);
 /* Whether a request that may write or publish must wait, because earlier pushes of this worker have
- * not been offered to their sockets yet. Called while worker.overflows is set. */
+ * not been offered to their sockets yet. Called while worker.overflow.is_on is set. */
 bool overflow_holds_writes(struct worker *worker, const struct connection *connection);
 
 #endif

@@ -403,8 +403,8 @@ void quorum_gate_resume(struct connection *connection) {
 static void settle_mark(const struct worker *worker, struct held_reply *mark) {
     if (mark->is_open) {
         mark->is_open = false;
-        if (mark->position < worker->appended) {
-            mark->position = worker->appended;
+        if (mark->position < worker->gate.appended) {
+            mark->position = worker->gate.appended;
         }
     }
 }
@@ -475,7 +475,7 @@ static bool is_held(struct worker *worker, const struct held_reply *reply) {
     }
     if (!log_holds(node, reply)) {
         /* Asks to be woken, then looks again: the log may have gone on in between. */
-        atomic_store(&worker->awaits_log, true);
+        progress_await_log(worker);
         return log_holds(node, reply);
     }
     return true;
@@ -696,7 +696,7 @@ static void look_at_log(struct worker *worker, struct quorum_gate *gate) {
     bool lacks_log = node_state(worker->node)->log != NULL && reply->position != UINT64_MAX &&
                      !log_holds(worker->node, reply);
     if (lacks_log) {
-        atomic_store(&worker->awaits_log, true);
+        progress_await_log(worker);
         lacks_log = !log_holds(worker->node, reply);
     }
     if (gate->lacks_log && !lacks_log) {
@@ -750,7 +750,7 @@ bool quorum_gate_holds(struct worker *worker, struct connection *connection) {
     if (connection->gather.store_count != 0) {
         return true; /* The answer is not whole: it is marked as output again when it is. */
     }
-    atomic_store(&worker->awaits_quorum, true);
+    progress_await_quorum(worker);
     take(worker, connection);
     if (connection->closes) {
         return true;
@@ -764,7 +764,7 @@ bool quorum_gate_holds(struct worker *worker, struct connection *connection) {
     gate->lacks_log = false;
     if (!is_wanted(connection) && !gate->is_postponing) {
         connection->flags &= ~(unsigned)CONNECTION_QUORUM;
-        connection->passed_bytes = connection_output_bytes(connection);
+        connection_pass_output(connection);
     }
     return false;
 }
@@ -813,10 +813,10 @@ size_t quorum_gate_bytes(const struct connection *connection) {
 /* ---- the worker ---- */
 
 void quorum_gate_open_step(struct worker *worker) {
-    if (LIKELY(list_is_empty(&worker->quorum_gates))) {
+    if (LIKELY(list_is_empty(&worker->quorum_gates)) || !worker->progress.is_new) {
         return;
     }
-    atomic_store(&worker->awaits_quorum, true);
+    progress_await_quorum(worker);
     LIST_FOR_EACH(link, &worker->quorum_gates) {
         struct connection *connection = LIST_ENTRY(link, struct quorum_gate, link)->connection;
         const struct held_reply *reply = first_held(connection->quorum);

@@ -91,7 +91,7 @@ void refusal_reply_unknown(struct worker *worker, struct connection *connection,
     if (is_web_request(args[0])) {
         log_warning("Possible SECURITY ATTACK detected: received POST or Host: from %s, which "
                     "indicates an HTTP request to the Redis port. Connection aborted.",
-                    connection->peer);
+                    connection->origin.peer);
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
         if (connection->home == worker) {
             connection_close(connection); /* With the answers that it did not get yet. */
@@ -111,24 +111,42 @@ void refusal_reply_unknown(struct worker *worker, struct connection *connection,
     refusal_end(worker, connection, NULL, reply_at);
 }
 
-/* Causes of refusals that change only under a stop, or on the worker's own thread. */
-static bool has_steady_cause(const struct worker *worker) {
+/* The states in which the node refuses or holds some commands. */
+enum cause {
+    /* These change only under a stop, or on the worker's own thread. */
+    IS_LED = 1 << 0,
+    IS_BUSY = 1 << 1,
+    WANTS_REPLICAS = 1 << 2,
+    LACKS_LEASE = 1 << 3,
+    /* Another thread may bring these about at any moment. */
+    HAS_FLAG = 1 << 4,
+    LOG_IS_AT_MAX = 1 << 5,
+    LOG_HAS_ERROR = 1 << 6,
+    REPLICA_LACKS_SPACE = 1 << 7,
+};
+
+/* Returns the first group of causes. */
+static unsigned steady_causes(const struct worker *worker) {
     const struct node *node = worker->node;
-    return node_is_led(node) || node_state(node)->busy_error != NULL ||
-           node->options->min_replicas_to_write > 0 || worker->lacks_lease;
+    return (node_is_led(node) ? IS_LED : 0U) |
+           (node_state(node)->busy_error != NULL ? IS_BUSY : 0U) |
+           (node->options->min_replicas_to_write > 0 ? WANTS_REPLICAS : 0U) |
+           (worker->lease.is_lacking ? LACKS_LEASE : 0U);
 }
 
-/* Causes that another thread may bring about at any moment. */
-static bool has_sudden_cause(const struct node *node) {
-    return node_flags_refuse(node) || node_log_is_at_max(node) ||
-           (node_state(node)->log != NULL && oplog_error(node_state(node)->log) != 0) ||
-           quorum_lacks_space(&node->quorum, QUORUM_MEMBERS_MAX) || key_holds_any(node);
+unsigned refusal_causes(const struct worker *worker) {
+    const struct node *node = worker->node;
+    const struct oplog *log = node_state(node)->log;
+    return steady_causes(worker) | (node_flags_refuse(node) ? HAS_FLAG : 0U) |
+           (node_log_is_at_max(node) ? LOG_IS_AT_MAX : 0U) |
+           (log != NULL && oplog_error(log) != 0 ? LOG_HAS_ERROR : 0U) |
+           (quorum_lacks_space(&node->quorum, QUORUM_MEMBERS_MAX) ? REPLICA_LACKS_SPACE : 0U);
 }
 
 void refusal_refresh(struct worker *worker) {
-    worker->private_may_refuse = has_steady_cause(worker) || has_sudden_cause(worker->node);
+    worker->private_may_refuse = refusal_causes(worker) != 0 || key_holds_any(worker->node);
 }
 
 bool refusal_is_fresh(const struct worker *worker) {
-    return worker->private_may_refuse || !has_steady_cause(worker);
+    return worker->private_may_refuse || steady_causes(worker) == 0;
 }

@@ -27,6 +27,10 @@ void refusal_reply(struct worker *worker, struct connection *connection,
 void refusal_reply_unknown(struct worker *worker, struct connection *connection,
                            const struct request *request);
 
+/* Returns the states in which the node now refuses some commands, as bits. A change of the result
+ * retries all parked requests. */
+unsigned refusal_causes(const struct worker *worker);
+
 /* Finds out whether the node's state may refuse or hold any command, and notes that for
  * refusal_is_possible(). No other function writes the note. Each tick begins with this call, and a
  * worker repeats it after a change of its own. So a change by another thread counts from the next

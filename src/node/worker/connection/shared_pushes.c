@@ -39,7 +39,7 @@ static struct block *block_of(struct worker *worker, struct span text) {
     if (block != NULL) {
         memcpy(block->bytes, text.bytes, text.length);
         block->length = text.length;
-        worker->pushed_bytes += text.length;
+        client_eviction_count_pushes(worker, text.length);
     }
     return block;
 }
@@ -47,7 +47,7 @@ static struct block *block_of(struct worker *worker, struct span text) {
 /* Returns a reference to the worker's latest block if it has this text, or else NULL. The receivers
  * of a push ask for the same text in a row, and comparing it costs much less than hashing it. */
 static struct block *hold_latest(const struct worker *worker, struct span text) {
-    struct shared_blocks *table = worker->shared_blocks;
+    struct shared_blocks *table = worker->node->shared_blocks;
     mutex_lock(&table->mutex);
     struct block *block = table->latest[worker->index];
     block = block != NULL && span_equal(block_span(block), text) ? block_hold(block) : NULL;
@@ -63,7 +63,7 @@ struct block *shared_pushes_block(struct worker *worker, struct span text) {
     if (block != NULL) {
         return block;
     }
-    struct shared_blocks *table = worker->shared_blocks;
+    struct shared_blocks *table = worker->node->shared_blocks;
     const uint64_t hash = hash_bytes(text, table->secret);
     mutex_lock(&table->mutex);
     struct shared_block **place = &table->buckets[hash % BUCKETS];
@@ -85,16 +85,16 @@ struct block *shared_pushes_block(struct worker *worker, struct span text) {
 }
 
 size_t shared_pushes_bytes(const struct worker *worker) {
-    size_t bytes = atomic_load(&worker->shared_blocks->bytes);
+    size_t bytes = atomic_load(&worker->node->shared_blocks->bytes);
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
-        bytes += atomic_load(&worker->shared_blocks->grown_bytes[i]);
+        bytes += atomic_load(&worker->node->shared_blocks->grown_bytes[i]);
     }
     return bytes;
 }
 
 /* Records that a buffer of one of the worker's connections has changed its capacity. */
 static void note_capacity(const struct worker *worker, size_t old_bytes, size_t new_bytes) {
-    atomic_size_t *grown = &worker->shared_blocks->grown_bytes[worker->index];
+    atomic_size_t *grown = &worker->node->shared_blocks->grown_bytes[worker->index];
     const size_t sum = atomic_load(grown) + new_bytes;
     atomic_store(grown, sum > old_bytes ? sum - old_bytes : 0);
 }
@@ -120,37 +120,36 @@ static void remove_blocks(struct shared_blocks *table, const struct worker *auth
 }
 
 void shared_pushes_sweep(struct worker *worker) {
-    remove_blocks(worker->shared_blocks, NULL);
+    remove_blocks(worker->node->shared_blocks, NULL);
 }
 
 void shared_pushes_settle(struct worker *worker) {
-    atomic_size_t *grown = &worker->shared_blocks->grown_bytes[worker->index];
+    atomic_size_t *grown = &worker->node->shared_blocks->grown_bytes[worker->index];
     if (atomic_load(grown) != 0) {
         atomic_store(grown, 0);
     }
-    if (atomic_load(&worker->shared_blocks->bytes) == 0) {
+    if (atomic_load(&worker->node->shared_blocks->bytes) == 0) {
         return;
     }
     bool is_delivered = true;
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
         is_delivered &= worker_notice_bytes(worker->node->workers[i]) < SHARED_PUSHES_RUN_BYTES;
     }
-    remove_blocks(worker->shared_blocks, is_delivered ? worker : NULL);
+    remove_blocks(worker->node->shared_blocks, is_delivered ? worker : NULL);
 }
 
 void shared_pushes_join(struct worker *worker) {
+    struct node *node = worker->node;
     if (worker->index == 0) {
-        worker->shared_blocks = memory_alloc_zeroed(sizeof(*worker->shared_blocks));
-        worker->shared_blocks->secret = random_seed_draw();
-        mutex_init_spinning(&worker->shared_blocks->mutex, MUTEX_SHARED_PUSHES);
-    } else {
-        worker->shared_blocks = worker->node->workers[0]->shared_blocks;
+        node->shared_blocks = memory_alloc_zeroed(sizeof(*node->shared_blocks));
+        node->shared_blocks->secret = random_seed_draw();
+        mutex_init_spinning(&node->shared_blocks->mutex, MUTEX_SHARED_PUSHES);
     }
-    worker->shared_blocks->worker_count++;
+    node->shared_blocks->worker_count++;
 }
 
 void shared_pushes_leave(struct worker *worker) {
-    struct shared_blocks *table = worker->shared_blocks;
+    struct shared_blocks *table = worker->node->shared_blocks;
     remove_blocks(table, worker);
     if (--table->worker_count == 0) {
         ASSERT(atomic_load(&table->bytes) == 0);

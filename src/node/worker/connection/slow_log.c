@@ -84,8 +84,8 @@ static struct slow_entry *slow_entry_new(const struct connection *connection,
     struct reply rest;
     reply_init(&rest, 2);
     write_arguments(&rest, command, redacted);
-    reply_bulk_string(&rest, connection->peer);
-    reply_bulk_string(&rest, connection->name == NULL ? "" : connection->name);
+    reply_bulk_string(&rest, connection->origin.peer);
+    reply_bulk_string(&rest, connection->client.name == NULL ? "" : connection->client.name);
     struct slow_entry *entry = memory_alloc(sizeof(*entry) + rest.buffer.length);
     list_init(&entry->link);
     entry->length = rest.buffer.length;

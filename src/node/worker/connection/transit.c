@@ -8,11 +8,11 @@
 /* Returns the size of the connection's buffers, without the large arguments of a parsed request. */
 static size_t buffered_bytes(const struct connection *connection) {
     const struct transaction *transaction = connection->transaction;
-    size_t bytes = connection->input_capacity + connection->large_bytes +
-                   (connection->large == NULL ? 0 : connection->large_length) +
+    size_t bytes = connection->input.capacity + connection->input.large_bytes +
+                   (connection->input.large == NULL ? 0 : connection->input.large_length) +
                    connection->remote.arriving_bytes + connection->remote.operation_bytes +
                    connection->reply.buffer.capacity + connection->reply.blocks_bytes +
-                   connection->pieces_bytes + quorum_gate_bytes(connection) +
+                   connection->output.pieces_bytes + quorum_gate_bytes(connection) +
                    long_reads_bytes(connection);
     if (transaction != NULL) {
         bytes += transaction->queued_bytes +
@@ -88,7 +88,7 @@ void transit_remove(struct node *node, size_t bytes) {
 uint64_t transit_bound(const struct node *node) {
     uint64_t bound = atomic_load(&node->counters.transit_bound);
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        if (atomic_load(&node->workers[i]->has_undeclared_transit)) {
+        if (atomic_load(&node->workers[i]->usage.has_undeclared_transit)) {
             return UINT64_MAX;
         }
         bound += (uint64_t)worker_notice_bytes(node->workers[i]) * COPIES_MAX;

@@ -37,12 +37,6 @@ void transit_forget(struct connection *connection);
 void transit_add(struct node *node, size_t bytes);
 void transit_remove(struct node *node, size_t bytes);
 
-/* Brackets code that cannot declare its allocations in advance. Other workers may measure the
- * memory meanwhile. */
-static inline void transit_set_undeclared(struct worker *worker, bool is_undeclared) {
-    atomic_store_explicit(&worker->has_undeclared_transit, is_undeclared, memory_order_release);
-}
-
 /* Returns the sum of all bounds, or UINT64_MAX while a worker has undeclared memory. Any thread. */
 uint64_t transit_bound(const struct node *node);
 

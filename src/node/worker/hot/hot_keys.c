@@ -266,7 +266,7 @@ void hot_keys_cron(struct worker *worker) {
         return;
     }
     hot_tracking_cron(worker);
-    if (worker->cron_runs % CRONS_PER_SECOND != 0) {
+    if (worker->housekeeping.runs % CRONS_PER_SECOND != 0) {
         return;
     }
     hot_keys_configure(worker);

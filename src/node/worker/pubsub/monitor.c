@@ -43,14 +43,14 @@ static void append_origin(struct buffer *line, const struct connection *connecti
                       (long long)(now_us % 1000000), database);
         return;
     }
-    size_t length = strlen(connection->peer);
+    size_t length = strlen(connection->origin.peer);
     bool is_unix = (connection->flags & CONNECTION_UNIX) != 0;
     if (is_unix && length > 2) {
         length -= 2; /* The path alone, without ":0". */
     }
     buffer_format(line, "%lld.%06lld [%u %s%.*s]", (long long)(now_us / 1000000),
                   (long long)(now_us % 1000000), database, is_unix ? "unix:" : "", (int)length,
-                  connection->peer);
+                  connection->origin.peer);
 }
 
 /* Sends the command's line to the monitors of all workers. */
@@ -88,7 +88,7 @@ void monitor_feed_at_front(const struct connection *connection, uint32_t databas
 void monitor_deliver(struct worker *worker, struct span line) {
     LIST_FOR_EACH(link, &worker->monitors) {
         struct connection *connection = LIST_ENTRY(link, struct connection, monitor_link);
-        if (connection->is_mute || !connection_takes_pushes(connection)) {
+        if (connection->client.is_mute || !connection_takes_pushes(connection)) {
             continue;
         }
         struct buffer *buffer = &shared_pushes_begin(connection)->buffer;

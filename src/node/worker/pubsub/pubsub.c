@@ -7,8 +7,8 @@
 #include "base/structures/table.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/note.h"
-#include "node/worker/connection/batch_memory.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/pubsub/field_events.h"
 #include "node/worker/pubsub/notices.h"
@@ -580,13 +580,11 @@ void pubsub_tell_replicas(struct worker *worker, enum pubsub_kind kind, struct s
                    .value = text,
                    .number = kind == PUBSUB_SHARD_CHANNEL},
         .slot = EFFECT_NODE_SLOT,
-        .is_joined = worker->group_is_open,
     };
     if (note_is(&record.effect)) {
         return; /* A client must not forge a note. */
     }
-    batch_memory_write(worker, &record);
-    worker->group_is_open = true;
+    gate_record(worker, &record);
 }
 
 void pubsub_publish(struct worker *worker, struct span channel, struct span text) {

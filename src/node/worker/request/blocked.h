@@ -64,10 +64,10 @@ static inline void blocking_abandon(struct connection *connection) {
 
 /* Releases connection.plan, if there is one. */
 static inline void blocking_drop_plan(struct connection *connection) {
-    if (connection->plan != NULL) {
-        connection->plan->kind->release(connection->plan);
-        connection->plan = NULL;
-        connection->has_override_plan = false;
+    if (connection->plan.wait != NULL) {
+        connection->plan.wait->kind->release(connection->plan.wait);
+        connection->plan.wait = NULL;
+        connection->plan.has_overrides = false;
     }
 }
 

@@ -77,9 +77,9 @@ void client_counts_exclude_link(const struct connection *connection) {
         return; /* A node uses the main port, and its handshake is short. */
     }
     executor->corrections.connections -= connection->candidate == NULL;
-    executor->corrections.read_bytes -= (int64_t)connection->read_bytes;
+    executor->corrections.read_bytes -= (int64_t)connection->input.read_bytes;
     executor->corrections.written_bytes -=
-        (int64_t)(connection->written_bytes + connection_output_bytes(connection));
+        (int64_t)(connection->output.written_bytes + connection_output_bytes(connection));
     /* The command that detaches the connection has not been counted yet. */
     executor->corrections.commands -= (int64_t)connection->commands + 1;
     executor->statistics[connection->last_command->number].corrections.calls--;

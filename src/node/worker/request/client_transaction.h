@@ -42,6 +42,14 @@ static inline bool transaction_may_need(const struct connection *connection, enu
            (transaction->needs.any & need) != 0;
 }
 
+/* Whether the command has this need. EXEC has it only if its queue may. */
+static inline bool request_has_need(const struct connection *connection,
+                                    const struct command_entry *entry, enum need need) {
+    return (needs_of_row(entry->command) & need) != 0 &&
+           ((entry->command->rules & RULE_RUNS_QUEUE) == 0 ||
+            transaction_may_need(connection, need));
+}
+
 /* Whether the command is an EXEC that follows MULTI. */
 static inline bool transaction_is_exec(const struct connection *connection,
                                        const struct command *row) {

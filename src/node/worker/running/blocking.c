@@ -59,7 +59,7 @@ void blocking_free(struct blocked *blocked) {
 
 static void is_due(void *context) {
     struct connection *connection = context;
-    connection_move(connection, CONNECTION_OVERDUE, &connection->home->overdue);
+    connection_move(connection, CONNECTION_OVERDUE, &connection->home->queues.overdue);
 }
 
 static void start_timer(struct connection *connection, int64_t wait_ms) {
@@ -83,8 +83,8 @@ static void start_waiting(struct connection *connection) {
  * condition, so that progress between the check and the worker's sleep is not missed. */
 static void request_wake_up(struct worker *worker, const struct blocked *blocked) {
     if (blocked->kind->is_there != NULL && !blocking_is_for_job(blocked)) {
-        atomic_store(&worker->awaits_quorum, true);
-        atomic_store(&worker->awaits_log, true);
+        progress_await_quorum(worker);
+        progress_await_log(worker);
     }
 }
 
@@ -116,9 +116,11 @@ void blocking_arrive(struct connection *connection) {
     }
     request_wake_up(home, blocked);
     if (blocked->kind->is_there == NULL) {
-        connection_move(connection, CONNECTION_BLOCKED, &home->blocked);
+        connection_move(connection, CONNECTION_BLOCKED, &home->queues.blocked);
     } else {
-        connection_move(connection, CONNECTION_POLLING, &home->lookers);
+        connection_move(connection, CONNECTION_POLLING,
+                        blocking_is_for_job(blocked) ? &home->queues.lookers
+                                                     : &home->queues.awaiting);
     }
     /* It may have come while the connection was away. */
     if (blocked->is_over ||
@@ -175,7 +177,7 @@ void blocking_finish(struct connection *connection) {
     dispatch_answer(home, connection, answer);
     crash_context_leave(&context);
     blocking_forget(connection);
-    connection_move(connection, CONNECTION_RUNNABLE, &home->runnable);
+    connection_move(connection, CONNECTION_RUNNABLE, &home->queues.runnable);
     connection_mark_output(connection);
 }
 
@@ -224,7 +226,7 @@ void blocking_end_all(struct node *node) {
                 continue;
             }
             const char *redirection =
-                connection->follows_redirects
+                connection->client.follows_redirects
                     ? redirection_find(node, connection, blocked->command.command->command->flags)
                     : NULL;
             if (redirection != NULL) {
@@ -241,9 +243,9 @@ void blocking_end_all(struct node *node) {
 
 /* Looks at each command that waits for replicas, the log or a job, and answers it if that is
  * there. The answer of a job may use the data, so it waits for the end of a busy script. */
-static void look(struct worker *worker) {
+static void look(struct worker *worker, const struct list *queue) {
     const bool is_busy = node_state(worker->node)->busy_error != NULL;
-    for (struct list *link = worker->lookers.next; link != &worker->lookers;) {
+    for (struct list *link = queue->next; link != queue;) {
         struct connection *connection = connection_at(link);
         const struct blocked *blocked = connection->blocked;
         link = link->next;
@@ -259,24 +261,25 @@ static void look(struct worker *worker) {
 /* Without its lease a primary may not answer that a key is empty. While new requests wait for the
  * lease or for a successor, a command whose time is over waits too, but at most DELAY_STALL_MS. */
 static bool awaits_lease(const struct worker *worker, const struct blocked *blocked) {
-    return worker->lacks_lease && follows_map(worker->node, blocked) &&
+    return worker->lease.is_lacking && follows_map(worker->node, blocked) &&
            clock_monotonic_us() - blocked->due_us < (int64_t)DELAY_STALL_MS * US_PER_MS &&
-           worker->boot_ms < atomic_load(&worker->node->cluster->refuses_from_ms);
+           worker->lease.boot_ms < atomic_load(&worker->node->cluster->refuses_from_ms);
 }
 
 bool blocking_time_out(struct connection *connection) {
     const struct blocked *blocked = connection->blocked;
-    const bool lacks_lease = connection->home->lacks_lease && blocked->due_us != DEADLINE_NEVER &&
+    const bool lacks_lease = connection->home->lease.is_lacking &&
+                             blocked->due_us != DEADLINE_NEVER &&
                              follows_map(connection->home->node, blocked);
     return blocking_end(connection, lacks_lease ? "CLUSTERDOWN The cluster is down" : NULL);
 }
 
 /* Answers the commands whose time is over. One that cannot end now is looked at again soon. */
 static void end_overdue(struct worker *worker) {
-    while (!list_is_empty(&worker->overdue)) {
-        struct connection *connection = connection_at(worker->overdue.next);
+    while (!list_is_empty(&worker->queues.overdue)) {
+        struct connection *connection = connection_at(worker->queues.overdue.next);
         /* The connection also stays blocked if its reply must wait behind gated output. */
-        connection_move(connection, CONNECTION_BLOCKED, &worker->blocked);
+        connection_move(connection, CONNECTION_BLOCKED, &worker->queues.blocked);
         if (connection->blocked->is_over) {
             blocking_finish(connection);
         } else if (connection->blocked->looks) {
@@ -288,10 +291,13 @@ static void end_overdue(struct worker *worker) {
 }
 
 void blocking_step(struct worker *worker) {
-    if (UNLIKELY(!list_is_empty(&worker->lookers))) {
-        look(worker);
+    if (UNLIKELY(!list_is_empty(&worker->queues.lookers))) {
+        look(worker, &worker->queues.lookers);
     }
-    if (UNLIKELY(!list_is_empty(&worker->overdue))) {
+    if (UNLIKELY(!list_is_empty(&worker->queues.awaiting)) && worker->progress.is_new) {
+        look(worker, &worker->queues.awaiting);
+    }
+    if (UNLIKELY(!list_is_empty(&worker->queues.overdue))) {
         end_overdue(worker);
     }
 }

@@ -31,10 +31,10 @@ static void append_client(struct fixed_text *text, const struct connection *conn
     };
     fixed_text_decimal(text, "Client: id=", connection->id);
     fixed_text_string(text, " addr=");
-    fixed_text_string(text, connection->peer);
-    append_name(text, " name=", connection->name);
+    fixed_text_string(text, connection->origin.peer);
+    append_name(text, " name=", connection->client.name);
     append_name(text, " user=", connection->user->name);
-    append_name(text, " lib-name=", connection->library_name);
+    append_name(text, " lib-name=", connection->client.library_name);
     fixed_text_decimal(text, " db=", connection->database);
     fixed_text_decimal(text, " resp=", (uint64_t)connection->reply.protocol);
     fixed_text_string(text, faces[connection->face]);

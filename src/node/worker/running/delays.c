@@ -47,7 +47,7 @@ struct delay *delay_of(struct connection *connection) {
 
 /* A waiting connection stops reading at its first event, so a quiet one needs no system call. */
 bool delay_client_has_left(struct connection *connection) {
-    if (connection->is_reading) {
+    if (connection->watch.is_reading) {
         return false;
     }
     tls_transport_read_ahead(&connection->transport);
@@ -79,7 +79,7 @@ bool delay_has_expired(struct connection *connection) {
  * answers has run on its shards. */
 bool delay_is_for_shard(const struct connection *connection) {
     const enum wait_cause cause = connection->waits.held.cause;
-    return (connection->flags & CONNECTION_WAITED) != 0 && connection->plan == NULL &&
+    return (connection->flags & CONNECTION_WAITED) != 0 && connection->plan.wait == NULL &&
            !connection_has_exec_answers(connection) &&
            (cause == WAIT_FOR_MOVE || cause == WAIT_FOR_PAUSE || cause == WAIT_FOR_LOADING ||
             cause == WAIT_FOR_CLUSTER || cause == WAIT_FOR_TRANSACTION);
@@ -94,7 +94,7 @@ bool delay_continues(struct connection *connection) {
         return true; /* The entry node watches the client. */
     }
     delay_of(connection)->is_outage |=
-        home->lacks_lease && connection->waits.held.cause == WAIT_FOR_CLUSTER;
+        home->lease.is_lacking && connection->waits.held.cause == WAIT_FOR_CLUSTER;
     if (!delay_has_expired(connection)) {
         return true;
     }
@@ -129,7 +129,7 @@ bool delay_needs_timer(const struct connection *connection) {
     /* While the socket is watched, a disconnect wakes the request. */
     return connection->delay.due_ms != 0 ||
            (delay_is_for_shard(connection) &&
-            !(connection->is_reading && connection->delay.was_awaited));
+            !(connection->watch.is_reading && connection->delay.was_awaited));
 }
 
 bool delay_is_over(struct connection *connection) {
@@ -157,6 +157,6 @@ void delay_sweep(struct connection *connection) {
 /* ---- replies that this node holds ---- */
 
 bool delay_linger_has_expired(const struct connection *connection) {
-    return connection->is_lingering && !quorum_gate_is_empty(connection) &&
+    return connection->input.is_lingering && !quorum_gate_is_empty(connection) &&
            connection->home->steady_ms - connection->last_active_ms >= DELAY_LINGER_MS;
 }

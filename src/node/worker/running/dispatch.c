@@ -665,8 +665,9 @@ run_read(struct worker *worker, struct connection *connection, const struct queu
     const struct reply_mark mark = reply_mark_here(&connection->reply);
     const unsigned flags = command->command->command->flags;
     enum dispatch_outcome outcome = DISPATCH_DONE;
-    environment->read_limits =
-        UNLIKELY(worker->overflows) ? long_reads_overflow_limits(connection) : &long_reads_limits;
+    environment->read_limits = UNLIKELY(worker->overflow.is_on)
+                                   ? long_reads_overflow_limits(connection)
+                                   : &long_reads_limits;
     if ((flags & COMMAND_BLOCKING) != 0) {
         outcome = run_waiting(worker, connection, command);
     } else if ((flags & COMMAND_GATHERS) != 0) {
@@ -724,7 +725,7 @@ static void answer_long_read(struct worker *worker, struct connection *connectio
 static inline bool serves_under_lease(const struct worker *worker) {
     const struct node *node = worker->node;
     return UNLIKELY(node->cluster != NULL) && node->cluster->is_primary &&
-           (LIKELY(!worker->lacks_lease) || !node_has_flag(node, NODE_IS_LOADING));
+           (LIKELY(!worker->lease.is_lacking) || !node_has_flag(node, NODE_IS_LOADING));
 }
 
 /* Notes what the reply of EXEC has to wait for: as much as the queued commands would alone, and the

@@ -1,17 +1,19 @@
 #include "node/worker/running/holds.h"
 
 #include "base/io/clock.h"
-#include "node/worker/admission/admission.h"
+#include "node/worker/admission/node_refusals.h"
 #include "node/worker/admission/pin_waits.h"
 #include "node/worker/admission/slot_holds.h"
 #include "node/worker/admission/write_pacing.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
+#include "node/worker/connection/refusal.h"
 #include "node/worker/running/delays.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/state/deadlines.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/read_leases.h"
 #include "node/worker/state/shortage.h"
 #include "node/worker/store/locks.h"
@@ -39,18 +41,18 @@ static bool at_timer(struct worker *worker) {
 
 /* The same, at the time that the check has passed to deadlines_add(). */
 static bool at_deadline(struct worker *worker) {
-    return worker->deadline_is_over;
+    return worker->deadlines.is_over;
 }
 
 /* The kinds of request that count as large change without an event. */
 static bool large_reply_has_left(struct worker *worker) {
-    return !worker->overflows || !large_replies_pause_reads(worker) || at_timer(worker);
+    return !worker->overflow.is_on || !large_replies_pause_reads(worker) || at_timer(worker);
 }
 
 /* This tick's write stage may end the wait, so another tick must follow. */
 static bool receivers_have_caught_up(struct worker *worker) {
     deadlines_add(worker, deadline_us_in(OVERFLOW_RETRY_MS));
-    return !worker->overflows || !overflow_awaits_writes(worker);
+    return !worker->overflow.is_on || !overflow_awaits_writes(worker);
 }
 
 static bool log_has_space(struct worker *worker) {
@@ -62,7 +64,7 @@ static bool users_are_known(struct worker *worker) {
 }
 
 static bool replicas_know_map(struct worker *worker) {
-    atomic_store(&worker->awaits_quorum, true);
+    progress_await_quorum(worker);
     return read_leases_know_map(worker->node);
 }
 
@@ -72,8 +74,8 @@ static bool loading_wait_is_over(struct worker *worker) {
 }
 
 static bool lease_wait_is_over(struct worker *worker) {
-    return !worker->lacks_lease ||
-           worker->boot_ms >= atomic_load(&worker->node->cluster->refuses_from_ms);
+    return !worker->lease.is_lacking ||
+           worker->lease.boot_ms >= atomic_load(&worker->node->cluster->refuses_from_ms);
 }
 
 /* Each tick lets some small writes pass while values are being compressed. */
@@ -154,14 +156,14 @@ static void probe(struct worker *worker, uint64_t ended, uint64_t events) {
     }
     for (uint64_t left = events & ~ended; left != 0; left &= left - 1) {
         LIST_FOR_EACH(link, &parking->queues[__builtin_ctzll(left)]) {
-            connection_at(link)->waits.place.probed_tick = worker->ticks;
+            connection_at(link)->waits.place.probed_tick = worker->tick.count;
         }
     }
 }
 
 void holds_check_run(struct worker *worker, struct parking_place place) {
     struct parking *parking = &worker->parking;
-    if (place.probed_tick == worker->ticks) {
+    if (place.probed_tick == worker->tick.count) {
         parking->suspected |= HOLD_BIT(place.hold);
         parking->occupied |= HOLD_BIT(place.hold); /* The next ticks look for the wake-up. */
         parking_start_timer(worker);
@@ -178,20 +180,22 @@ void holds_check_end(const struct worker *worker) {
 
 /* ---- the step ---- */
 
-/* Returns the states that refuse or redirect requests and can change without a stop, as bits. */
-static unsigned node_state_of(const struct worker *worker) {
+/* Returns a value that changes with each state that refuses requests and can change without a stop.
+ * The causes and flags tell which rows apply, and the other bits are details that these rows
+ * test. */
+static uint64_t node_state_of(const struct worker *worker) {
     const struct node *node = worker->node;
-    return (unsigned)worker->lacks_lease | (unsigned)worker->log_has_failed << 1 |
-           (unsigned)node_log_is_at_max(node) << 2 | (unsigned)node_flags_refuse(node) << 3 |
-           (unsigned)worker->is_paused << 4 | (unsigned)admission_has_replicas(node) << 5 |
-           (unsigned)quorum_lacks_space(&node->quorum, node_write_quorum(node) - 1) << 6 |
-           (unsigned)node_has_flag(node, NODE_IS_CUT_OFF) << 7;
+    const unsigned details =
+        (unsigned)worker->log_has_failed | (unsigned)worker->is_paused << 1 |
+        (unsigned)admission_has_replicas(node) << 2 |
+        (unsigned)quorum_lacks_space(&node->quorum, node_write_quorum(node) - 1) << 3;
+    return (uint64_t)node_flags(node) << 32 | refusal_causes(worker) << 4 | details;
 }
 
 /* Whether the node has changed since the last call. */
 static bool take_node_change(struct worker *worker) {
     struct parking *parking = &worker->parking;
-    const unsigned state = node_state_of(worker);
+    const uint64_t state = node_state_of(worker);
     const bool has_changed = parking->retries_all || state != parking->node_state;
     parking->retries_all = false;
     parking->node_state = state;
@@ -236,7 +240,7 @@ void holds_step(struct worker *worker) {
         ended |= events;
     }
     const bool retries_all =
-        worker->cron_is_due && (worker->cron_runs + 1) % RETRY_ALL_PERIODS == 0;
+        worker->housekeeping.is_due && (worker->housekeeping.runs + 1) % RETRY_ALL_PERIODS == 0;
     parking_release(worker, retries_all ? HOLDS_ALL : ended, firsts);
     if (parking->check_is_due && parking->has_delays) {
         parking->has_delays = false;

@@ -150,7 +150,7 @@ void long_reads_step(struct worker *worker) {
     struct crash_context context;
     crash_context_enter(&context, crash_details_long_reads, worker->node);
     do {
-        if (worker->overflows) {
+        if (worker->overflow.is_on) {
             open_reads_step_oldest(store);
         } else {
             open_reads_step(store);

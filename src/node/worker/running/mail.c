@@ -15,7 +15,7 @@ static void arrive(struct worker *worker, struct connection *connection) {
     if (UNLIKELY(connection->blocked != NULL)) {
         blocking_arrive(connection);
     } else {
-        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->queues.runnable);
     }
 }
 
@@ -29,9 +29,9 @@ void mail_send(struct worker *worker, struct connection *connection, uint32_t ta
         }
     }
     if (target == worker->index) {
-        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->queues.runnable);
     } else {
-        connection_move(connection, CONNECTION_LEAVING, &worker->leaving[target]);
+        connection_move(connection, CONNECTION_LEAVING, &worker->queues.leaving[target]);
         worker->has_leaving = true;
     }
 }
@@ -69,26 +69,26 @@ static void run_all(struct worker *worker, struct mailbox_node *first) {
 
 /* Newcomers that came before a post are let in before it runs: CLIENT KILL finds them. */
 void mail_run_posts(struct worker *worker) {
-    struct mailbox_node *posts = mailbox_take_all(&worker->mailbox);
-    run_all(worker, mailbox_take_all(&worker->newcomers));
+    struct mailbox_node *posts = mailbox_take_all(&worker->mail.posts);
+    run_all(worker, mailbox_take_all(&worker->mail.newcomers));
     run_all(worker, posts);
     gate_follow(worker);
 }
 
 void mail_run_store_posts(struct worker *worker) {
-    if (!mailbox_is_empty(&worker->store_posts)) {
-        run_all(worker, mailbox_take_all(&worker->store_posts));
+    if (!mailbox_is_empty(&worker->mail.store_posts)) {
+        run_all(worker, mailbox_take_all(&worker->mail.store_posts));
     }
 }
 
 void mail_receive_travellers(struct worker *worker) {
-    if (UNLIKELY(!mailbox_is_empty(&worker->newcomers))) {
-        run_all(worker, mailbox_take_all(&worker->newcomers));
+    if (UNLIKELY(!mailbox_is_empty(&worker->mail.newcomers))) {
+        run_all(worker, mailbox_take_all(&worker->mail.newcomers));
     }
-    if (mailbox_is_empty(&worker->travellers)) {
+    if (mailbox_is_empty(&worker->mail.travellers)) {
         return;
     }
-    struct mailbox_node *first = mailbox_take_all(&worker->travellers);
+    struct mailbox_node *first = mailbox_take_all(&worker->mail.travellers);
     fetch_travellers(first);
     for (struct mailbox_node *node = first; node != NULL;) {
         struct connection *connection = MAILBOX_ENTRY(node, struct connection, mail);
@@ -96,7 +96,7 @@ void mail_receive_travellers(struct worker *worker) {
         if (connection->home == worker) {
             arrive(worker, connection);
         } else {
-            connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+            connection_move(connection, CONNECTION_RUNNABLE, &worker->queues.runnable);
         }
     }
 }
@@ -106,7 +106,7 @@ void mail_receive_stage(struct worker *worker) {
      * them. */
     mail_receive_travellers(worker);
     notices_receive(worker);
-    if (UNLIKELY(!mailbox_is_empty(&worker->mailbox))) {
+    if (UNLIKELY(!mailbox_is_empty(&worker->mail.posts))) {
         mail_run_posts(worker);
     }
 }
@@ -122,12 +122,12 @@ void mail_send_stage(struct worker *worker) {
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
         struct worker *target = worker->node->workers[i];
         bool must_wake = false;
-        while (!list_is_empty(&worker->leaving[i])) {
-            struct connection *connection =
-                connection_dequeue(&worker->leaving[i], CONNECTION_LEAVING, CONNECTION_TRAVELLING);
+        while (!list_is_empty(&worker->queues.leaving[i])) {
+            struct connection *connection = connection_dequeue(
+                &worker->queues.leaving[i], CONNECTION_LEAVING, CONNECTION_TRAVELLING);
             gate_carry(worker, connection);
             cluster_may_leave(worker, connection); /* Else its home sees to it. */
-            must_wake |= mailbox_push(&target->travellers, &connection->mail);
+            must_wake |= mailbox_push(&target->mail.travellers, &connection->mail);
         }
         if (must_wake) {
             loop_wake(target->loop);

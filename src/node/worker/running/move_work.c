@@ -443,8 +443,9 @@ static enum outcome take_digests(struct lane *lane, uint64_t seed) {
         }
         if (store_owns(worker_store(worker), slot)) {
             if (!begin_digest(lane, slot, seed)) {
-                return worker_store_state(worker)->cut != NULL && worker->cut_waits ? PART_RESTS
-                                                                                    : PART_GOES_ON;
+                return worker_store_state(worker)->cut != NULL && worker->cutting.waits
+                           ? PART_RESTS
+                           : PART_GOES_ON;
             }
             lane->spent_bytes += digest->bytes;
         }

@@ -58,9 +58,9 @@ void request_list_free(struct request_list *list) {
 }
 
 struct request_list *worker_borrow_list(struct worker *worker) {
-    struct list *link = list_pop_front(&worker->spare_lists);
+    struct list *link = list_pop_front(&worker->spares.lists);
     if (link != NULL) {
-        worker->spare_lists_count--;
+        worker->spares.lists_count--;
         return LIST_ENTRY(link, struct request_list, link);
     }
     struct request_list *list = memory_alloc(sizeof(*list));
@@ -79,9 +79,10 @@ struct request_list *worker_borrow_list(struct worker *worker) {
 
 static void return_list(struct worker *worker, struct request_list *list) {
     request_list_clear(list);
-    if (worker->spare_lists_count < SPARE_LISTS_MAX && list->spans_capacity <= ARGUMENTS_KEPT_MAX) {
-        list_push_front(&worker->spare_lists, &list->link);
-        worker->spare_lists_count++;
+    if (worker->spares.lists_count < SPARE_LISTS_MAX &&
+        list->spans_capacity <= ARGUMENTS_KEPT_MAX) {
+        list_push_front(&worker->spares.lists, &list->link);
+        worker->spares.lists_count++;
     } else {
         request_list_free(list);
     }
@@ -104,7 +105,7 @@ static bool spans_grow(struct request_list *list, uint32_t count) {
 /* Copies the parsed command's arguments to the list. NULL: there is no memory for them. */
 static struct request *request_add(struct connection *connection) {
     struct request_list *list = connection->requests;
-    struct arguments *arguments = &connection->parser.arguments;
+    struct arguments *arguments = &connection->input.parser.arguments;
     if (list->spans_capacity - list->spans_count < arguments->count &&
         !spans_grow(list, arguments->count)) {
         return NULL;
@@ -113,7 +114,7 @@ static struct request *request_add(struct connection *connection) {
     *request = (struct request){
         .args_at = list->spans_count,
         .args_count = arguments->count,
-        .bytes = connection->parser.consumed,
+        .bytes = connection->input.parser.consumed,
     };
     /* Few as they mostly are, a loop is faster than a call. */
     for (uint32_t i = 0; i < arguments->count; i++) {
@@ -137,8 +138,8 @@ static struct request *request_add(struct connection *connection) {
 __attribute__((always_inline)) static inline void add_short_requests(struct connection *connection,
                                                                      uint32_t most) {
     struct request_list *list = connection->requests;
-    const char *next = connection->input + connection->parsed;
-    const char *end = connection->input + connection->input_length;
+    const char *next = connection->input.bytes + connection->input.parsed;
+    const char *end = connection->input.bytes + connection->input.length;
     while (list->count < most && next != end &&
            (LIKELY(list->spans_capacity - list->spans_count >= PARSER_SHORT_ARGUMENTS_MAX) ||
             spans_grow(list, PARSER_SHORT_ARGUMENTS_MAX))) {
@@ -152,7 +153,7 @@ __attribute__((always_inline)) static inline void add_short_requests(struct conn
         list->spans_count += command.count;
         next += command.bytes;
     }
-    connection->parsed = (size_t)(next - connection->input);
+    connection->input.parsed = (size_t)(next - connection->input.bytes);
 }
 
 /* The parser's error is told when the requests before it have run. */
@@ -171,7 +172,7 @@ __attribute__((always_inline)) static inline bool parse_requests(struct connecti
         .authenticated = is_authenticated,
         .take_large = true,
     };
-    struct parser *parser = &connection->parser;
+    struct parser *parser = &connection->input.parser;
     for (;;) {
         if (LIKELY(parser_is_idle(parser))) {
             add_short_requests(connection, most);
@@ -180,11 +181,11 @@ __attribute__((always_inline)) static inline bool parse_requests(struct connecti
             break;
         }
         enum parser_status status =
-            parser_next(parser, connection->input + connection->parsed,
-                        connection->input_length - connection->parsed, &limits);
+            parser_next(parser, connection->input.bytes + connection->input.parsed,
+                        connection->input.length - connection->input.parsed, &limits);
         if (status == PARSER_READY) {
-            connection->parsed += parser->consumed;
-            connection->large_bytes = 0;
+            connection->input.parsed += parser->consumed;
+            connection->input.large_bytes = 0;
             if (parser->arguments.count == 0) {
                 continue;
             }
@@ -203,7 +204,7 @@ __attribute__((always_inline)) static inline bool parse_requests(struct connecti
                 connection_close_without_memory(connection, parser->large_length);
                 return false;
             }
-            if (connection->large != NULL) {
+            if (connection->input.large != NULL) {
                 connection->flags &= ~(unsigned)CONNECTION_INPUT_LEFT;
                 break;
             }
@@ -254,7 +255,8 @@ __attribute__((noinline)) static bool parse_without_reads(struct connection *con
             return false;
         }
         struct request *request = &list->items[count];
-        if (list->count == count || request->has_blocks || connection->parser.unquoted.length > 0) {
+        if (list->count == count || request->has_blocks ||
+            connection->input.parser.unquoted.length > 0) {
             break;
         }
         look_ahead_know(connection->home, connection, request);
@@ -273,8 +275,8 @@ __attribute__((noinline)) static bool parse_without_reads(struct connection *con
 /* Parses the next batch of requests. Returns false if the connection has been closed. */
 __attribute__((always_inline)) static inline bool parse_batch(struct connection *connection,
                                                               uint32_t most) {
-    return UNLIKELY(connection->has_departed) ? parse_without_reads(connection, most)
-                                              : parse_requests(connection, most);
+    return UNLIKELY(connection->output.has_departed) ? parse_without_reads(connection, most)
+                                                     : parse_requests(connection, most);
 }
 
 bool connection_parse(struct connection *connection) {
@@ -282,7 +284,7 @@ bool connection_parse(struct connection *connection) {
     if (list != NULL && list->next < list->count) {
         return true;
     }
-    if ((connection->flags & CONNECTION_INPUT_LEFT) == 0 || connection->large != NULL) {
+    if ((connection->flags & CONNECTION_INPUT_LEFT) == 0 || connection->input.large != NULL) {
         return false;
     }
     if (list == NULL) {
@@ -308,21 +310,21 @@ static bool may_extend(const struct connection *connection) {
     const struct request_list *list = connection->requests;
     const unsigned ended = CONNECTION_PARSE_FAILED | CONNECTION_CLOSE_AFTER_REPLY;
     return (connection->flags & (ended | CONNECTION_AUTHENTICATED)) == CONNECTION_AUTHENTICATED &&
-           !connection->closes && connection->candidate == NULL && connection->large == NULL &&
-           connection->parser.unquoted.length == 0 && list->restore == NULL &&
-           !list->items[list->count - 1].has_blocks;
+           !connection->closes && connection->candidate == NULL &&
+           connection->input.large == NULL && connection->input.parser.unquoted.length == 0 &&
+           list->restore == NULL && !list->items[list->count - 1].has_blocks;
 }
 
 /* Appends up to REQUESTS_MAX requests from the input that has been read, and accounts for them. */
 static void parse_extension(struct connection *connection, size_t *total_bytes) {
     struct request_list *list = connection->requests;
     if ((connection->flags & CONNECTION_INPUT_LEFT) == 0 ||
-        connection->parsed == connection->input_length) {
+        connection->input.parsed == connection->input.length) {
         return;
     }
     const uint32_t count = list->count;
     const uint32_t spans_count = list->spans_count;
-    const size_t parsed = connection->parsed;
+    const size_t parsed = connection->input.parsed;
     if (list->extension_total == NULL) {
         list->extension_total = total_bytes;
         list->items = memory_copy(list->own_items, sizeof(list->own_items));
@@ -332,7 +334,7 @@ static void parse_extension(struct connection *connection, size_t *total_bytes) 
         list->items = memory_realloc(list->items, list->capacity * sizeof(struct request));
     }
     parse_batch(connection, count + REQUESTS_MAX);
-    const size_t bytes = connection->parsed - parsed +
+    const size_t bytes = connection->input.parsed - parsed +
                          (list->count - count) * sizeof(struct request) +
                          (list->spans_count - spans_count) * sizeof(struct span);
     connection->account.used_us += list->count - count;
@@ -358,7 +360,7 @@ void connection_requests_done(struct connection *connection) {
         return_list(connection->home, connection->requests);
         connection->requests = NULL;
     }
-    if (connection->parsed == connection->input_length && connection->input != NULL) {
+    if (connection->input.parsed == connection->input.length && connection->input.bytes != NULL) {
         connection_release_input(connection);
     }
 }
@@ -386,16 +388,16 @@ static void drop_finished(struct connection *connection) {
     list->spans = memory_realloc(list->spans, list->spans_count * sizeof(struct span));
     const char *first = list->spans[0].bytes;
     connection_move_input(connection, first,
-                          connection->input_length - (size_t)(first - connection->input));
+                          connection->input.length - (size_t)(first - connection->input.bytes));
 }
 
 void connection_shrink_input(struct connection *connection) {
     if (connection->requests != NULL && connection->requests->extension_total != NULL) {
         drop_finished(connection);
     }
-    const size_t length = connection->input_length;
-    if (connection->input_capacity != INPUT_BYTES || length == 0 || length > INPUT_BYTES / 2) {
+    const size_t length = connection->input.length;
+    if (connection->input.capacity != INPUT_BYTES || length == 0 || length > INPUT_BYTES / 2) {
         return;
     }
-    connection_move_input(connection, connection->input, length);
+    connection_move_input(connection, connection->input.bytes, length);
 }

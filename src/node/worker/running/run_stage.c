@@ -27,7 +27,7 @@
 /* Moves a connection that has had its turn to the end of the backlog. */
 static void end_turn(struct worker *worker, struct connection *connection) {
     connection->turn = 0;
-    connection_move(connection, CONNECTION_RUNNABLE, &worker->run_backlog);
+    connection_move(connection, CONNECTION_RUNNABLE, &worker->queues.run_backlog);
 }
 
 /* Queues a connection that has more input than was parsed. Its requests come before those of the
@@ -37,9 +37,9 @@ static void take_turn(struct worker *worker, struct connection *connection) {
     if (connection->turn >= TURN_REQUESTS_MAX) {
         end_turn(worker, connection);
     } else if (connection->face != FACE_TUNNEL) {
-        connection_move(connection, CONNECTION_GROUPED, worker->group.next);
+        connection_move(connection, CONNECTION_GROUPED, worker->queues.group.next);
     } else {
-        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->queues.runnable);
     }
 }
 
@@ -61,9 +61,9 @@ static void requests_finished(struct worker *worker, struct connection *connecti
         }
         if ((connection->flags & CONNECTION_PARSE_FAILED) != 0) {
             if ((connection->flags & (CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP)) == 0) {
-                reply_error(&connection->reply, connection->parser.error);
+                reply_error(&connection->reply, connection->input.parser.error);
             }
-            executor_count_error(&worker->executor, span_of_string(connection->parser.error));
+            executor_count_error(&worker->executor, span_of_string(connection->input.parser.error));
             connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
             connection_move(connection, CONNECTION_IDLE, NULL);
             return;
@@ -99,7 +99,7 @@ static void hold(struct worker *worker, struct connection *connection) {
         return;
     }
     if (connection->home == worker && !delay_continues(connection)) {
-        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->queues.runnable);
         return;
     }
     parking_park(worker, connection, cause);
@@ -127,14 +127,13 @@ static bool hold_again(struct worker *worker, struct connection *connection) {
     return true;
 }
 
-/* The common case at little cost: a data command with one key, which this node serves now. */
+/* The common case at little cost: a plain command with one key, which this node serves now. */
 static inline bool remote_is_needless(const struct worker *worker,
                                       const struct connection *connection,
                                       const struct request *request) {
-    return request->command != NULL && request->command->is_plain &&
-           cluster_serves(worker->node->cluster, connection, request) &&
-           connection->transaction == NULL && !connection->is_diverted &&
-           !refusal_is_possible(worker) && !cluster_holds_slots(worker->node->cluster);
+    return connection->transaction == NULL && !connection->is_diverted &&
+           !admission_is_active(ACTIVE_COMMAND | ACTIVE_STATE | ACTIVE_SLOTS | ACTIVE_MOVES, worker,
+                                connection, request, NULL);
 }
 
 /* Asks the layers above where the request of a connection that sees one server runs. */
@@ -161,6 +160,46 @@ static inline void check_output(struct worker *worker, struct connection *connec
     if (connection->reply.buffer.length >= TURN_REPLY_BYTES && has_time(worker)) {
         connection->account.used_us += TICK_COMMANDS_US - worker->work.command_us;
         worker->work.command_us = TICK_COMMANDS_US;
+    }
+}
+
+/* Moves the connection to where its unfinished request continues. `target` is the worker of its
+ * route. */
+static void set_aside(struct worker *worker, struct connection *connection,
+                      enum dispatch_outcome outcome, uint32_t target) {
+    switch (outcome) {
+    case DISPATCH_HOLD:
+        hold(worker, connection);
+        break;
+    case DISPATCH_TRAVEL:
+        mail_send(worker, connection, target);
+        break;
+    case DISPATCH_STOP:
+        if (connection->home == worker) {
+            connection_leave(connection);
+        }
+        connection_move(connection, CONNECTION_STOPPING, &worker->queues.stopping);
+        break;
+    case DISPATCH_BLOCK:
+        connection->requests->next++;
+        worker->work.requests++;
+        if (connection->home != worker) {
+            mail_send(worker, connection, connection->home->index);
+        } else {
+            blocking_arrive(connection);
+        }
+        break;
+    case DISPATCH_SUSPEND:
+        waits_hold(worker, connection, WAIT_FOR_PAUSE);
+        if (connection->home != worker) {
+            mail_send(worker, connection, connection->home->index);
+        } else {
+            connection_suspend(connection);
+            connection_mark_output(connection);
+        }
+        break;
+    default:
+        ASSERT(outcome == DISPATCH_FETCH); /* Admission has parked the connection. */
     }
 }
 
@@ -211,45 +250,12 @@ static void run_requests(struct worker *worker, struct connection *connection) {
         }
         enum dispatch_outcome outcome =
             dispatch_request(worker, connection, request, false, &route);
-        switch (outcome) {
-        case DISPATCH_DONE:
+        if (LIKELY(outcome == DISPATCH_DONE)) {
             list->next++;
             worker->work.requests++;
             check_output(worker, connection);
-            continue;
-        case DISPATCH_AGAIN:
-            continue;
-        case DISPATCH_TRAVEL:
-            mail_send(worker, connection, route.target);
-            return;
-        case DISPATCH_STOP:
-            if (connection->home == worker) {
-                connection_leave(connection);
-            }
-            connection_move(connection, CONNECTION_STOPPING, &worker->stopping);
-            return;
-        case DISPATCH_HOLD:
-            hold(worker, connection);
-            return;
-        case DISPATCH_FETCH:
-            return;
-        case DISPATCH_BLOCK:
-            list->next++;
-            worker->work.requests++;
-            if (connection->home != worker) {
-                mail_send(worker, connection, connection->home->index);
-            } else {
-                blocking_arrive(connection);
-            }
-            return;
-        case DISPATCH_SUSPEND:
-            waits_hold(worker, connection, WAIT_FOR_PAUSE);
-            if (connection->home != worker) {
-                mail_send(worker, connection, connection->home->index);
-            } else {
-                connection_suspend(connection);
-                connection_mark_output(connection);
-            }
+        } else if (outcome != DISPATCH_AGAIN) {
+            set_aside(worker, connection, outcome, route.target);
             return;
         }
     }
@@ -257,7 +263,7 @@ static void run_requests(struct worker *worker, struct connection *connection) {
         mail_send(worker, connection, connection->home->index);
     } else if (UNLIKELY(list->next < list->count)) {
         connection_mark_output(connection);
-        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->queues.runnable);
     } else {
         requests_finished(worker, connection);
     }
@@ -327,14 +333,14 @@ void worker_run_stopped(struct worker *worker, struct connection *connection) {
 /* Bytes that were read took time, too: requests make up for it, by half at most. */
 static uint64_t requests_max(const struct worker *worker) {
     uint64_t place = worker->work.read_bytes / SCHEDULE_BYTES_PER_US;
-    return worker->tick_requests_max -
+    return worker->tick.requests_max -
            (place < TICK_REQUESTS_MAX / 2 ? place : TICK_REQUESTS_MAX / 2);
 }
 
 /* False: the rest waits for the next tick. */
 static bool may_run_more(const struct worker *worker, uint64_t most) {
-    return worker->work.requests < most && has_time(worker) && !worker->evicts_on &&
-           !worker->serving_needs_stop;
+    return worker->work.requests < most && has_time(worker) && !worker->removal.evicts_on &&
+           !worker->serving.needs_stop;
 }
 
 /* Whether the connection has parsed requests that may run now. If not, it is put into the list
@@ -355,7 +361,7 @@ __attribute__((always_inline)) static inline bool has_requests(struct worker *wo
 
 /* Ends the group. Its remaining connections return to the front of the queue. */
 static void leave_group(struct worker *worker, struct list *queue) {
-    connection_move_all(&worker->group, CONNECTION_RUNNABLE, queue->next);
+    connection_move_all(&worker->queues.group, CONNECTION_RUNNABLE, queue->next);
 }
 
 /* Whether an interrupted pipeline keeps its replies for its next turn. With `appendfsync always`,
@@ -364,7 +370,7 @@ static bool keeps_replies(const struct worker *worker, const struct connection *
     const struct node_state *state = node_state(worker->node);
     return state->log != NULL && state->log_gates && oplog_syncs_always(state->log) &&
            (connection->flags & CONNECTION_HAS_WRITTEN) != 0 && !connection->is_gated &&
-           connection->quorum == NULL && connection->passed_bytes == 0 &&
+           connection->quorum == NULL && connection->output.passed_bytes == 0 &&
            connection->commands - connection->waits.answered < TICK_REQUESTS_MAX &&
            connection_output_bytes(connection) < TURN_REPLY_BYTES;
 }
@@ -390,7 +396,7 @@ static void preempt(struct worker *worker, struct connection *connection, uint64
     if (used_us >= TICK_COMMANDS_US / 2) {
         end_turn(worker, connection);
     } else if (state == CONNECTION_RUNNABLE && connection->requests != NULL) {
-        connection_move(connection, CONNECTION_GROUPED, worker->group.next);
+        connection_move(connection, CONNECTION_GROUPED, worker->queues.group.next);
     }
 }
 
@@ -399,12 +405,12 @@ static void preempt(struct worker *worker, struct connection *connection, uint64
  * frame is large. */
 static bool run_group(struct worker *worker, uint64_t most) {
     bool has_room = true;
-    while (has_room && !list_is_empty(&worker->group)) {
+    while (has_room && !list_is_empty(&worker->queues.group)) {
         struct connection *connection =
-            connection_dequeue(&worker->group, CONNECTION_GROUPED, CONNECTION_RUNNING);
+            connection_dequeue(&worker->queues.group, CONNECTION_GROUPED, CONNECTION_RUNNING);
         if (connection->requests == NULL) {
             if (!may_run_more(worker, most)) {
-                connection_move(connection, CONNECTION_GROUPED, worker->group.next);
+                connection_move(connection, CONNECTION_GROUPED, worker->queues.group.next);
                 break;
             }
             if (!has_requests(worker, connection)) {
@@ -430,7 +436,7 @@ static bool run_group(struct worker *worker, uint64_t most) {
  * because the store or the memory that they have waited for may soon be taken again. */
 static void form_group(struct worker *worker, struct list *queue) {
     struct connection *group[GROUP_CONNECTIONS_MAX];
-    struct list *last_held = &worker->run_backlog;
+    struct list *last_held = &worker->queues.run_backlog;
     uint32_t count = 0;
     uint32_t requests = 0;
     uint64_t args = 0;
@@ -438,10 +444,10 @@ static void form_group(struct worker *worker, struct list *queue) {
            args < LOOK_AHEAD_ARGS_MAX && !list_is_empty(queue)) {
         struct connection *connection =
             connection_dequeue(queue, CONNECTION_RUNNABLE, CONNECTION_RUNNING);
-        if (queues_classify(worker, connection) && queue == &worker->runnable) {
+        if (queues_classify(worker, connection) && queue == &worker->queues.runnable) {
             const bool was_held = (connection->flags & CONNECTION_WAITED) != 0;
             connection_transition(connection, CONNECTION_RUNNING, CONNECTION_RUNNABLE,
-                                  was_held ? last_held->next : &worker->run_backlog);
+                                  was_held ? last_held->next : &worker->queues.run_backlog);
             last_held = was_held ? last_held->next : last_held;
         } else if (has_requests(worker, connection)) {
             const struct request_list *list = connection->requests;
@@ -449,7 +455,7 @@ static void form_group(struct worker *worker, struct list *queue) {
             args += list->spans_count - list->items[list->next].args_at;
             group[count++] = connection;
             connection_transition(connection, CONNECTION_RUNNING, CONNECTION_GROUPED,
-                                  &worker->group);
+                                  &worker->queues.group);
         }
     }
     if (count > 0) {
@@ -528,9 +534,9 @@ void run_stage_busy(struct worker *worker) {
     parking_release_if(worker, is_retried_while_busy);
     struct list runnable;
     list_init(&runnable);
-    connection_move_all(&worker->group, CONNECTION_RUNNABLE, &runnable);
-    connection_move_all(&worker->runnable, CONNECTION_RUNNABLE, &runnable);
-    connection_move_all(&worker->run_backlog, CONNECTION_RUNNABLE, &runnable);
+    connection_move_all(&worker->queues.group, CONNECTION_RUNNABLE, &runnable);
+    connection_move_all(&worker->queues.runnable, CONNECTION_RUNNABLE, &runnable);
+    connection_move_all(&worker->queues.run_backlog, CONNECTION_RUNNABLE, &runnable);
     while (!list_is_empty(&runnable)) {
         struct connection *connection =
             connection_dequeue(&runnable, CONNECTION_RUNNABLE, CONNECTION_RUNNING);
@@ -543,5 +549,5 @@ void run_stage_busy(struct worker *worker) {
             crash_context_leave(&context);
         }
     }
-    leave_group(worker, &worker->runnable);
+    leave_group(worker, &worker->queues.runnable);
 }

@@ -154,7 +154,7 @@ static bool serve(struct worker *worker, struct waiter *waiter, const struct wai
         if (waiter->home == worker) {
             waiter_give(waiter);
         } else {
-            list_push_back(&worker->served, &waiter->link);
+            list_push_back(&worker->serving.served, &waiter->link);
         }
     }
     return holds_back;
@@ -236,7 +236,7 @@ static bool serve_key(struct worker *worker, struct worker *owner, const struct 
             break; /* The key becomes ready again when the waiter gives its places up. */
         }
         if (UNLIKELY(!admission_may_serve(worker, waiter->database, &waiter->blocked.command))) {
-            owner->has_passed_over = true;
+            owner->serving.has_passed_over = true;
             if (is_locked(worker->node, key)) {
                 break;
             }
@@ -251,7 +251,7 @@ static bool serve_key(struct worker *worker, struct worker *owner, const struct 
         locks_try(worker, waiter->owners);
         if (pins_any(worker->node->keyspace->pins) &&
             !admission_may_serve(worker, waiter->database, &waiter->blocked.command)) {
-            owner->has_passed_over = true;
+            owner->serving.has_passed_over = true;
             continue;
         }
         if (UNLIKELY(serve(worker, waiter, key)) && !skip_group(&skipped, group_hash)) {
@@ -293,8 +293,14 @@ bool serving_step(struct worker *worker) {
         }
         watch_release(watches, &worker_store(owner)->heap, watch);
     }
-    worker->serving_needs_stop |= !is_served;
-    return !worker->serving_needs_stop;
+    worker->serving.needs_stop |= !is_served;
+    return !worker->serving.needs_stop;
+}
+
+void serving_ask_stop(struct worker *worker) {
+    stop_ask(worker->node);
+    loop_wake(worker->loop); /* Requests are held for it. */
+    worker->serving.needs_stop = false;
 }
 
 /* During a migration some key may always be held, so a timer limits the rate of retries. */
@@ -302,9 +308,9 @@ void serving_look_again(struct worker *worker) {
     const struct cluster *cluster = worker->node->cluster;
     bool is_held = key_holds_any(worker->node) ||
                    (cluster != NULL && cluster->holds.strongest >= SLOT_HOLD_WRITES);
-    if (!worker->is_paused && !worker->log_has_failed && !worker->lacks_lease &&
-        (!is_held || worker->cron_is_due || worker->deadline_is_over)) {
-        worker->has_passed_over = false;
+    if (!worker->is_paused && !worker->log_has_failed && !worker->lease.is_lacking &&
+        (!is_held || worker->housekeeping.is_due || worker->deadlines.is_over)) {
+        worker->serving.has_passed_over = false;
         watch_ready_all(&worker_store(worker)->watches);
     }
 }
@@ -319,10 +325,10 @@ static void arrive(struct worker *worker, struct post *post) {
 }
 
 void serving_send(struct worker *worker) {
-    for (struct list *link; (link = list_pop_front(&worker->served)) != NULL;) {
+    for (struct list *link; (link = list_pop_front(&worker->serving.served)) != NULL;) {
         struct waiter *waiter = LIST_ENTRY(link, struct waiter, link);
-        waiter->gate = worker->appended;
-        waiter->has_lease = worker->lease_holds;
+        waiter->gate = worker->gate.appended;
+        waiter->has_lease = worker->lease.holds;
         waiter->post.run = arrive;
         worker_post(waiter->home, &waiter->post);
     }

@@ -28,6 +28,9 @@ static inline bool serving_is_due(const struct worker *worker) {
 /* Serves the ready keys of all usable stores. False: a stop must do it, and until then the worker
  * runs no request. */
 bool serving_step(struct worker *worker);
+/* Asks for that stop, after the tick has been appended. */
+void serving_ask_stop(struct worker *worker);
+
 /* Retries the blocked commands in the worker's own store that had to be skipped earlier. */
 void serving_look_again(struct worker *worker);
 

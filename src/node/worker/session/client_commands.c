@@ -49,8 +49,8 @@ static void pause_command(struct session *session) {
     const struct connection *connection = session->connection;
     log_notice("CLIENT PAUSE is pausing %s for %lld ms, requested by id=%llu addr=%s name=%s",
                mode == PAUSE_WRITE ? "writes" : "all commands", (long long)duration_ms,
-               (unsigned long long)connection->id, connection->peer,
-               connection->name == NULL ? "" : log_user_string(connection->name));
+               (unsigned long long)connection->id, connection->origin.peer,
+               connection->client.name == NULL ? "" : log_user_string(connection->client.name));
     if (node->script_texts != NULL) {
         node->script_texts->load_libraries(node); /* Read-only functions must not be paused. */
     }
@@ -103,21 +103,25 @@ void client_text_set(char **place, struct span text) {
     }
 }
 
+void client_set_name(struct connection *connection, struct span name) {
+    client_text_set(&connection->client.name, name);
+}
+
 static void setname_command(struct session *session) {
     if (!client_name_is_valid(session->args[2])) {
         reply_error(session->reply,
                     "ERR Client names cannot contain spaces, newlines or special characters.");
         return;
     }
-    client_text_set(&session->connection->name, session->args[2]);
+    client_text_set(&session->connection->client.name, session->args[2]);
     reply_ok(session->reply);
 }
 
 static void getname_command(struct session *session) {
-    if (session->connection->name == NULL) {
+    if (session->connection->client.name == NULL) {
         reply_null(session->reply);
     } else {
-        reply_bulk_string(session->reply, session->connection->name);
+        reply_bulk_string(session->reply, session->connection->client.name);
     }
 }
 
@@ -125,9 +129,9 @@ static void setinfo_command(struct session *session) {
     struct span option = session->args[2];
     char **place = NULL;
     if (span_is(option, "lib-name")) {
-        place = &session->connection->library_name;
+        place = &session->connection->client.library_name;
     } else if (span_is(option, "lib-ver")) {
-        place = &session->connection->library_version;
+        place = &session->connection->client.library_version;
     } else {
         reply_error_format(session->reply, "ERR Unrecognized option '%.*s'", (int)option.length,
                            option.bytes);
@@ -147,11 +151,11 @@ static void reply_command(struct session *session) {
     unsigned *flags = &session->connection->flags;
     if (span_is(session->args[2], "on")) {
         *flags &= ~(unsigned)(CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP);
-        session->connection->is_mute = false;
+        session->connection->client.is_mute = false;
         reply_ok(session->reply);
     } else if (span_is(session->args[2], "off")) {
         *flags |= CONNECTION_REPLY_OFF;
-        session->connection->is_mute = true;
+        session->connection->client.is_mute = true;
     } else if (!span_is(session->args[2], "skip")) {
         session_reply_syntax_error(session);
     } else if ((*flags & CONNECTION_REPLY_OFF) == 0) {
@@ -187,16 +191,16 @@ static void relaxed_command(struct session *session) {
         session_reply_syntax_error(session);
         return;
     }
-    session->connection->order = is_on ? ORDER_RELAXED : ORDER_STRICT;
+    session->connection->client.order = is_on ? ORDER_RELAXED : ORDER_STRICT;
     reply_ok(session->reply);
 }
 
 /* Unknown capabilities are ignored, so that a client can name those of any version. */
 static void capa_command(struct session *session) {
     for (uint32_t i = 2; i < session->args_count; i++) {
-        session->connection->follows_redirects |= span_is(session->args[i], "redirect");
-        session->connection->asks_for_databases |= span_is(session->args[i], "databases");
-        session->connection->crosses_slots |= span_is(session->args[i], "cross-slot");
+        session->connection->client.follows_redirects |= span_is(session->args[i], "redirect");
+        session->connection->client.asks_for_databases |= span_is(session->args[i], "databases");
+        session->connection->client.crosses_slots |= span_is(session->args[i], "cross-slot");
     }
     reply_ok(session->reply);
 }

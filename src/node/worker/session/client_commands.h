@@ -20,4 +20,7 @@ void client_quorum_command(struct session *session);
 
 extern const struct command client_commands[];
 
+/* Replaces the client's name. An empty name removes it. */
+void client_set_name(struct connection *connection, struct span name);
+
 #endif

@@ -247,7 +247,8 @@ static int64_t seconds_of(const struct client *client, enum client_trait trait) 
         int64_t since_ms = trait == CLIENT_AGE ? link->created_ms : link->heard_ms;
         return (clock_monotonic_us() / 1000 - since_ms) / 1000;
     }
-    int64_t since_ms = trait == CLIENT_AGE ? connection->created_ms : connection->last_active_ms;
+    int64_t since_ms =
+        trait == CLIENT_AGE ? connection->origin.created_ms : connection->last_active_ms;
     return (connection->home->steady_ms - since_ms) / 1000;
 }
 
@@ -255,7 +256,7 @@ static int64_t seconds_of(const struct client *client, enum client_trait trait) 
  * 0. */
 static bool meets(const struct session *session, const struct client *client,
                   enum client_trait trait, const struct client_condition *condition) {
-    static const struct connection of_link = {.name = NULL};
+    static const struct connection of_link = {.client.name = NULL};
     const struct connection *connection = client->link != NULL ? &of_link : client->connection;
     struct span value = *condition->value;
     int64_t id = (int64_t)client->id;
@@ -274,17 +275,17 @@ static bool meets(const struct session *session, const struct client *client,
     case CLIENT_USER:
         return is_text(value, client->user);
     case CLIENT_NAME:
-        return is_text(value, connection->name);
+        return is_text(value, connection->client.name);
     case CLIENT_LIBRARY_NAME:
-        return is_text(value, connection->library_name);
+        return is_text(value, connection->client.library_name);
     case CLIENT_LIBRARY_VERSION:
-        return is_text(value, connection->library_version);
+        return is_text(value, connection->client.library_version);
     case CLIENT_DATABASE:
         return connection->database == condition->number;
     case CLIENT_FLAGS:
         return has_flags(session, client, value);
     case CLIENT_CAPABILITIES:
-        return are_among(value, connection->follows_redirects ? "r" : "");
+        return are_among(value, connection->client.follows_redirects ? "r" : "");
     default:
         return seconds_of(client, trait) >= condition->number;
     }
@@ -297,7 +298,7 @@ bool client_is_caller(const struct session *session, const struct client *client
         return connection == running;
     }
     return connection->remote.operation != NULL && connection->last_command == session->command &&
-           strcmp(connection->peer, running->peer) == 0;
+           strcmp(connection->origin.peer, running->origin.peer) == 0;
 }
 
 bool client_filter_fits(const struct client_filter *filter, const struct session *session,

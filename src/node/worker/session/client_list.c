@@ -28,8 +28,8 @@ static void collect_connection(struct clients *clients, struct connection *conne
     clients->items[clients->count++] = (struct client){
         .id = connection->id,
         .type = client_type_of(connection),
-        .peer = connection->peer,
-        .own = connection->own,
+        .peer = connection->origin.peer,
+        .own = connection->origin.own,
         .user = connection->user->name,
         .connection = connection,
     };

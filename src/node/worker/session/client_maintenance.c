@@ -1,5 +1,6 @@
 /* CLIENT MAINT_NOTIFICATIONS: a client asks for the pushes of
  * node/worker/connection/maintenance.h. */
+#include "node/worker/connection/maintenance.h"
 #include "node/worker/request/session.h"
 #include "node/worker/slots/slot_notices.h"
 #include "node/worker/state/cluster.h"
@@ -45,12 +46,10 @@ void client_maintenance_command(struct session *session) {
     }
     /* A client of a standalone port stays where it is through moves and failovers. */
     wish = connection_sees_one_server(connection) ? MAINTENANCE_OFF : wish;
-    connection->maintenance = wish;
+    maintenance_set_wish(connection, wish);
     reply_ok(session->reply);
     const struct cluster *cluster = session_node(session)->cluster;
-    if (wish == MAINTENANCE_OFF) {
-        connection->is_in_maintenance = false;
-    } else if (cluster != NULL) {
+    if (wish != MAINTENANCE_OFF && cluster != NULL) {
         slot_notices_greet(cluster, connection);
     }
 }

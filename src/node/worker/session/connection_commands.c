@@ -5,6 +5,7 @@
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/maintenance.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
@@ -228,7 +229,7 @@ static void hello_command(struct session *session) {
         return;
     }
     if (hello.name.bytes != NULL) {
-        client_text_set(&connection->name, hello.name);
+        client_text_set(&connection->client.name, hello.name);
     }
     if (hello.protocol != 0) {
         connection_set_protocol(session->connection, (int)hello.protocol);
@@ -253,7 +254,7 @@ static void reset_command(struct session *session) {
                            &(struct quorum_choice){.members = 0, .readers = 1, .timeout_ms = -1});
     }
     connection->database = 0;
-    client_text_set(&connection->name, span_of(NULL, 0));
+    client_text_set(&connection->client.name, span_of(NULL, 0));
     login_reset(connection);
     /* CONNECTION_REPLY_SKIP stays: it is this command's own reply that is not sent. */
     connection->flags &=
@@ -261,10 +262,9 @@ static void reset_command(struct session *session) {
                     CONNECTION_NO_EVICT | CONNECTION_ASKING | CONNECTION_READONLY);
     connection->flags |= connection->poses_as_replica ? CONNECTION_READONLY : 0;
     connection_limit_reply(connection);
-    connection->is_mute = false;
-    connection->order = ORDER_OF_SERVER;
-    connection->maintenance = MAINTENANCE_OFF;
-    connection->is_in_maintenance = false;
+    connection->client.is_mute = false;
+    connection->client.order = ORDER_OF_SERVER;
+    maintenance_set_wish(connection, MAINTENANCE_OFF);
     connection_set_protocol(session->connection, 2);
     reply_status(session->reply, "RESET");
 }

@@ -98,7 +98,7 @@ struct reply_watch {
  * then cut, and releases its blocks at once, so that the remaining writes can run. */
 static void check_blocks(struct session *session, struct reply_watch *watch) {
     struct reply *reply = session->reply;
-    const int64_t bytes = memory_thread_bytes(&session->worker->memory);
+    const int64_t bytes = memory_thread_bytes(&session->worker->usage.thread);
     if (++watch->commands >= COMMANDS_PER_CHECK ||
         bytes - watch->thread_bytes >= (int64_t)REPLY_UNCHECKED_BLOCK_BYTES) {
         watch->commands = 0;
@@ -128,7 +128,8 @@ static void run_queue(struct session *session, const struct transaction *transac
     struct reply_mark mark = reply_mark_here(session->reply);
     reply_array(session->reply, transaction->commands_count);
     struct reply_watch watch = {.elements = reply_mark_here(session->reply),
-                                .thread_bytes = memory_thread_bytes(&session->worker->memory)};
+                                .thread_bytes =
+                                    memory_thread_bytes(&session->worker->usage.thread)};
     struct reply_mark answered = {.at = 0};
     struct span messages = buffer_span(&transaction->messages);
     bool was_killed = false;

@@ -213,10 +213,10 @@ static void waitstandby_answer(struct connection *connection, const struct block
     const bool is_partial =
         (connection->flags & CONNECTION_IN_GROUP) != 0 &&
         ((connection->flags & CONNECTION_WROTE) != 0 || connection_sees_one_server(connection));
-    const bool is_acknowledged = !is_partial && !connection->has_doubtful_write &&
+    const bool is_acknowledged = !is_partial && !connection->standby.has_doubtful_write &&
                                  standby_has(node, wait_of(blocked)->position);
     if (is_acknowledged) {
-        connection->standby_change = connection->last_change;
+        connection->standby.change = connection->last_change;
     }
     reply_integer(&connection->reply, is_acknowledged);
 }
@@ -238,9 +238,9 @@ static void waitstandby_command(struct session *session) {
         reply_error(session->reply, NO_STANDBY);
     } else if (!quorum_is_primary(&session_node(session)->quorum)) {
         reply_error(session->reply, "ERR WAITSTANDBY cannot be used with replica instances");
-    } else if (connection->has_doubtful_write) {
-        connection->has_doubtful_write = false;
-        connection->standby_change = last_change(session);
+    } else if (connection->standby.has_doubtful_write) {
+        connection->standby.has_doubtful_write = false;
+        connection->standby.change = last_change(session);
         reply_error(session->reply, WAITSTANDBY_IN_DOUBT);
     } else {
         begin(session, &(struct wait){.blocked.kind = &waitstandby_kind}, timeout_ms);

@@ -218,7 +218,7 @@ static void publish_heap(struct worker *owner) {
     if (!node_can_shrink(owner->node)) {
         worker_publish_heap(owner);
     } else {
-        atomic_store(&owner->heap_held_bytes, worker_store(owner)->heap.held_bytes);
+        worker_publish_held_heap(owner);
     }
 }
 
@@ -252,8 +252,8 @@ static void bury_if_behind(struct worker *owner) {
     struct lane *lane = lane_of(owner);
     struct store *store = worker_store(owner);
     if (!list_is_empty(&store->graveyard)) {
-        const uint64_t used =
-            node_heap_bytes(owner->node) - atomic_load(&owner->heap_bytes) + store->heap.used_bytes;
+        const uint64_t used = node_heap_bytes(owner->node) - atomic_load(&owner->usage.heap_bytes) +
+                              store->heap.used_bytes;
         if (lane->burial_ceiling == 0 || used + BURIAL_SLACK_BYTES < lane->burial_ceiling) {
             lane->burial_ceiling = used + BURIAL_SLACK_BYTES;
         } else if (used > lane->burial_ceiling) {
@@ -304,7 +304,7 @@ static void step_own_store(struct worker *worker) {
     if (is_forced || (compaction->is_running && lane->steps_left > 0)) {
         atomic_store(&worker->has_chores, true);
     } else if (compaction->is_running) {
-        worker_ask_chores_in(worker, &worker->compaction_timer,
+        worker_ask_chores_in(worker, &worker->compacting.timer,
                              compaction_effort(compaction) > 0 ? 1 : COMPACTION_PAUSE_MS_MAX);
     }
 }
@@ -347,8 +347,9 @@ void compacting_pay(struct worker *owner, uint64_t stores) {
 void compacting_step(struct worker *worker) {
     const struct node *node = worker->node;
     const bool is_writer = compacting_is_owed(worker);
-    const uint64_t bytes = worker->grown_bytes + heap_take_growth(&worker_store(worker)->heap);
-    worker->grown_bytes = 0;
+    const uint64_t bytes =
+        worker->compacting.grown_bytes + heap_take_growth(&worker_store(worker)->heap);
+    worker->compacting.grown_bytes = 0;
     if (node->compacting == NULL) {
         return;
     }

@@ -27,9 +27,15 @@ void compacting_warn_if_off(const struct store_options *options);
 /* Renews the waste budget from a measurement of the allocator. Any worker. */
 void compacting_note_totals(const struct node *node, const struct memory_totals *totals);
 
+/* Charges the worker for the growth of a store that it is about to release. */
+static inline void compacting_take_growth(struct worker *worker, struct store *store) {
+    worker->compacting.grown_bytes += heap_take_growth(&store->heap);
+}
+
 /* Whether the worker's writes call for compacting_step(). */
 static inline bool compacting_is_owed(const struct worker *worker) {
-    return worker->grown_bytes + worker_store(worker)->heap.grown_bytes >= COMPACTING_GROWTH_BYTES;
+    return worker->compacting.grown_bytes + worker_store(worker)->heap.grown_bytes >=
+           COMPACTING_GROWTH_BYTES;
 }
 
 /* Does the work of one tick. The worker has locked its own store. */

@@ -56,7 +56,8 @@ static void chunk_is_full(void *context, struct image_chunk *chunk) {
 static void wake_calls(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *worker = node->workers[i];
-        if (atomic_load(&worker->awaits_chunk) && atomic_exchange(&worker->awaits_chunk, false)) {
+        if (atomic_load(&worker->cutting.awaits_chunk) &&
+            atomic_exchange(&worker->cutting.awaits_chunk, false)) {
             parking_wake_worker(worker, HOLD_SNAPSHOT);
         }
     }
@@ -108,9 +109,9 @@ static void end_part(struct worker *worker) {
 }
 
 static size_t step_bytes(struct worker *worker) {
-    bool was_idle = worker->cut_is_idle;
-    worker->cut_is_idle = worker->work.requests == 0;
-    if (was_idle && worker->cut_is_idle) {
+    bool was_idle = worker->cutting.is_idle;
+    worker->cutting.is_idle = worker->work.requests == 0;
+    if (was_idle && worker->cutting.is_idle) {
         return CUT_STEP_BYTES;
     }
     size_t bytes = worker->work.requests * CUTTING_BYTES_PER_REQUEST;
@@ -136,15 +137,15 @@ static void step(struct worker *worker, bool minds_queue) {
     size_t queued_max = cut_is_inside(state->cut, &inside) && !cutting->plan.spares_writers
                             ? CUTTING_HOLD_BYTES
                             : CUTTING_QUEUE_BYTES_MAX;
-    worker->cut_waits = false;
+    worker->cutting.waits = false;
     if (minds_queue && atomic_load(&cutting->queued) >= queued_max) {
-        worker->cut_waits = true;
-        atomic_store(&worker->awaits_room, true);
+        worker->cutting.waits = true;
+        atomic_store(&worker->cutting.awaits_room, true);
         /* Room may have come in between. */
         if (atomic_load(&cutting->queued) >= queued_max) {
             return;
         }
-        worker->cut_waits = false;
+        worker->cutting.waits = false;
     }
     /* An image holds what has been applied: all of that must stand before its position. */
     gate_append(worker);
@@ -291,7 +292,7 @@ static bool must_wait(struct worker *worker, const struct connection *connection
         }
     }
     state->cut_holds_writes = true;
-    atomic_store(&worker->awaits_chunk, true);
+    atomic_store(&worker->cutting.awaits_chunk, true);
     return is_at_limit(&concern);
 }
 
@@ -403,7 +404,7 @@ static struct cutting *cutting_new(const struct cutting_plan *plan) {
 static void begin_part(struct cutting *cutting, struct worker *worker) {
     struct store_state *state = worker_store_state(worker);
     ASSERT(state->cut == NULL && node_state(cutting->node)->log != NULL);
-    worker->cut_waits = false;
+    worker->cutting.waits = false;
     state->cut_kept = 0;
     state->cutting = cutting;
     count_memory(worker->node, IMAGE_CHUNK_ROOM_BYTES); /* The chunk that is being filled. */
@@ -497,7 +498,8 @@ bool cutting_is_congested(const struct cutting *cutting) {
 static void wake_workers(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *worker = node->workers[i];
-        if (atomic_load(&worker->awaits_room) && atomic_exchange(&worker->awaits_room, false)) {
+        if (atomic_load(&worker->cutting.awaits_room) &&
+            atomic_exchange(&worker->cutting.awaits_room, false)) {
             loop_wake(worker->loop);
         }
     }

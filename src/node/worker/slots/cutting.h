@@ -127,7 +127,7 @@ void cutting_step_in_stop(struct worker *worker);
 bool cutting_awaits_disk(const struct worker *worker);
 /* Whether a step would get on. */
 static inline bool cutting_has_work(const struct worker *worker) {
-    return worker_store_state(worker)->cut != NULL && !worker->cut_waits &&
+    return worker_store_state(worker)->cut != NULL && !worker->cutting.waits &&
            !cutting_awaits_disk(worker);
 }
 /* Wakes the housekeeping of the worker's store. */
@@ -141,7 +141,7 @@ bool cutting_holds(struct worker *worker, const struct connection *connection,
 bool cutting_holds_key(struct worker *worker, uint16_t slot, struct span key);
 /* True if the request had to wait, and the worker has not been woken for it yet. */
 static inline bool cutting_holds_back(struct worker *worker, const struct request *request) {
-    return request->is_held && atomic_load(&worker->awaits_chunk);
+    return request->is_held && atomic_load(&worker->cutting.awaits_chunk);
 }
 
 #endif

@@ -100,7 +100,8 @@ void moved_slots_empty_whole(struct node *node) {
 bool moved_slots_will_free_memory(const struct worker *worker) {
     const struct cluster *cluster = worker->node->cluster;
     for (uint32_t slot = 0; (slot = slot_set_next(&cluster->stale, slot)) < SLOTS; slot++) {
-        if (worker->boot_ms / MS_PER_SECOND < cluster->stale_seconds[slot] + DELETION_SECONDS) {
+        if (worker->lease.boot_ms / MS_PER_SECOND <
+            cluster->stale_seconds[slot] + DELETION_SECONDS) {
             return true;
         }
     }
@@ -120,10 +121,10 @@ static bool is_due(const struct worker *worker, uint16_t slot, struct deletion *
     if (!slot_set_has(&cluster->stale, slot)) {
         return false;
     }
-    if (worker->boot_ms < due_ms && (deletion->next_ms == 0 || due_ms < deletion->next_ms)) {
+    if (worker->lease.boot_ms < due_ms && (deletion->next_ms == 0 || due_ms < deletion->next_ms)) {
         deletion->next_ms = due_ms;
     }
-    return worker->boot_ms >= due_ms;
+    return worker->lease.boot_ms >= due_ms;
 }
 
 /* Deletes hidden keys of one database that are due, as far as the step goes. */
@@ -143,12 +144,12 @@ static void delete_due_keys(struct worker *worker, uint32_t database, struct del
 }
 
 void moved_slots_step(struct worker *worker) {
-    if (worker->boot_ms < worker->drop_due_ms || node_is_led(worker->node) || worker->lacks_lease ||
-        worker->is_paused) {
+    if (worker->lease.boot_ms < worker->drop_due_ms || node_is_led(worker->node) ||
+        worker->lease.is_lacking || worker->is_paused) {
         return;
     }
     if (quorum_standby(&worker->node->quorum).map_index < worker->node->cluster->stale_index) {
-        worker->drop_due_ms = worker->boot_ms + STANDBY_POLL_MS;
+        worker->drop_due_ms = worker->lease.boot_ms + STANDBY_POLL_MS;
         return;
     }
     struct deletion deletion = {.keys_left = MOVED_SLOTS_STEP_KEYS};

@@ -122,7 +122,7 @@ void removal_delete(struct worker *worker, uint32_t database, uint16_t slot,
 
 /* Schedules the next step of active expiry. */
 static void wake_in(struct worker *worker, uint64_t wait_ms) {
-    worker_ask_chores_in(worker, &worker->removal_timer, wait_ms);
+    worker_ask_chores_in(worker, &worker->removal.timer, wait_ms);
 }
 
 /* A cycle began at that moment and is over. Answers the time that it took. */
@@ -182,7 +182,7 @@ void removal_expire_step(struct worker *worker) {
     struct expiry_work work =
         expiry_step(store, worker->now_ms, TICK_EXPIRE_BUCKETS_MAX, expire_one, worker);
     worker->work.buckets += work.units;
-    worker->expire_us += (uint64_t)end_cycle(worker, "expire-cycle", began_us);
+    worker->work.expire_us += (uint64_t)end_cycle(worker, "expire-cycle", began_us);
     if (expiry_is_due(store, worker->now_ms)) {
         wake_in(worker, expiry_wait_ms(store, TICK_EXPIRE_BUCKETS_MAX));
     }
@@ -264,8 +264,8 @@ static bool lock_or_ask(struct worker *worker, struct worker *owner) {
     if (locks_try(worker, worker_bit(owner))) {
         return true;
     }
-    if (!atomic_load(&owner->is_asked_for_room) &&
-        !atomic_exchange(&owner->is_asked_for_room, true)) {
+    if (!atomic_load(&owner->removal.is_asked_for_room) &&
+        !atomic_exchange(&owner->removal.is_asked_for_room, true)) {
         worker_ask_chores(owner);
     }
     return false;
@@ -319,7 +319,7 @@ static enum run_outcome evict_some(struct worker *worker, struct worker *owner,
     const uint64_t tick_max = tick_evictions_max(store->options);
     while (shortage_exceeds(worker, run->excess_bytes) && !shortage_spares_keys(worker->node)) {
         if (worker->work.evictions >= tick_max && !is_urgent(worker, run)) {
-            worker->evicts_on = true;
+            worker->removal.evicts_on = true;
             return RUN_DONE;
         }
         if (run->steps_left == 0) {
@@ -361,7 +361,7 @@ static enum run_outcome evict_from(struct worker *worker, struct worker *owner,
         cold_sweep_review(worker_store(owner), false);
     }
     worker_publish_heap(owner);
-    atomic_store_explicit(&owner->eviction_best,
+    atomic_store_explicit(&owner->removal.eviction_best,
                           outcome == RUN_NO_KEYS ? EVICTION_OFFER_NONE : best_of(owner),
                           memory_order_release);
     return outcome;
@@ -387,10 +387,10 @@ static enum run_outcome evict(struct worker *worker, struct eviction_run run) {
  * may until they are done. */
 static enum removal_room room_meanwhile(struct worker *worker) {
     uint64_t used = node_counted_memory(worker->node);
-    if (used + REMOVAL_GROWTH_BYTES < worker->memory_ceiling) {
-        worker->memory_ceiling = used + REMOVAL_GROWTH_BYTES;
+    if (used + REMOVAL_GROWTH_BYTES < worker->removal.memory_ceiling) {
+        worker->removal.memory_ceiling = used + REMOVAL_GROWTH_BYTES;
     }
-    return used <= worker->memory_ceiling ? REMOVAL_ROOM : REMOVAL_ROOM_COMES;
+    return used <= worker->removal.memory_ceiling ? REMOVAL_ROOM : REMOVAL_ROOM_COMES;
 }
 
 /* How far memory may exceed the limit while nothing can be evicted. Pinned keys can soon be evicted
@@ -434,7 +434,7 @@ __attribute__((noinline)) static enum removal_room relieve_shortage(struct worke
     }
     /* A write that would have to wait for memory may use all evictions left in this tick. Otherwise
      * its evictions would make room for later writes, which would overtake it. */
-    bool is_held = node_counted_memory(worker->node) > worker->memory_ceiling;
+    bool is_held = node_counted_memory(worker->node) > worker->removal.memory_ceiling;
     const uint32_t steps = is_held ? UINT32_MAX : evictions_max(options);
     const enum run_outcome outcome = evict(worker, (struct eviction_run){.steps_left = steps});
     if (outcome == RUN_BUSY) {
@@ -443,7 +443,7 @@ __attribute__((noinline)) static enum removal_room relieve_shortage(struct worke
     if (outcome == RUN_DONE) {
         enum removal_room room =
             shortage_exceeds(worker, 0) ? room_meanwhile(worker) : REMOVAL_ROOM;
-        worker->evicts_on |= room == REMOVAL_ROOM_COMES;
+        worker->removal.evicts_on |= room == REMOVAL_ROOM_COMES;
         return room;
     }
     /* Looks once more: another worker may have freed memory in the meantime. */
@@ -469,11 +469,12 @@ void removal_note_keys(struct worker *worker) {
     if (LIKELY(worker->node->store_options->maxmemory == 0)) {
         return;
     }
-    uint64_t told = atomic_load_explicit(&worker->eviction_best, memory_order_relaxed);
+    uint64_t told = atomic_load_explicit(&worker->removal.eviction_best, memory_order_relaxed);
     bool buries = !list_is_empty(&worker_store(worker)->graveyard);
     if (buries != (told == EVICTION_OFFER_GARBAGE) ||
         (buries || eviction_is_possible(worker_store(worker))) != (told != EVICTION_OFFER_NONE)) {
-        atomic_store_explicit(&worker->eviction_best, best_of(worker), memory_order_release);
+        atomic_store_explicit(&worker->removal.eviction_best, best_of(worker),
+                              memory_order_release);
     }
 }
 
@@ -492,7 +493,7 @@ void removal_evict_step(struct worker *worker) {
         return;
     }
     removal_note_keys(worker);
-    bool is_asked = atomic_load_explicit(&worker->is_asked_for_room, memory_order_relaxed);
+    bool is_asked = atomic_load_explicit(&worker->removal.is_asked_for_room, memory_order_relaxed);
     int64_t bytes = is_asked ? -slack_of(options) : 0;
     if (!shortage_spares_keys(worker->node) && is_short_of_memory_now(worker, bytes) &&
         !shortage_lacks_slots(worker->node)) {
@@ -500,10 +501,10 @@ void removal_evict_step(struct worker *worker) {
                                             .steps_left = UINT32_MAX,
                                             .urgent_goal_bytes = urgent_goal(worker)});
     } else {
-        worker->memory_ceiling = UINT64_MAX;
+        worker->removal.memory_ceiling = UINT64_MAX;
     }
     if (is_asked) {
-        atomic_store(&worker->is_asked_for_room, worker->evicts_on);
+        atomic_store(&worker->removal.is_asked_for_room, worker->removal.evicts_on);
         wake_others(worker);
     }
 }
@@ -525,5 +526,5 @@ void removal_publish(struct worker *worker) {
         eviction_look(worker_store(worker));
         best = best_of(worker);
     }
-    atomic_store_explicit(&worker->eviction_best, best, memory_order_relaxed);
+    atomic_store_explicit(&worker->removal.eviction_best, best, memory_order_relaxed);
 }

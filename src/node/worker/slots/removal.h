@@ -34,6 +34,11 @@
 /* Elements of what was dropped that go in place of one eviction. */
 #define REMOVAL_BURIED_ELEMENTS 16
 
+/* Begins a tick, which may evict again. */
+static inline void removal_begin_tick(struct worker *worker) {
+    worker->removal.evicts_on = false;
+}
+
 /* Deletes an entry without an event. The worker can use the slot's store. */
 void removal_delete(struct worker *worker, uint32_t database, uint16_t slot,
                     const struct entry *entry);

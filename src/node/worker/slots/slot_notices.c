@@ -77,11 +77,11 @@ static void reply_migrated(struct reply *reply, const struct cluster *cluster,
 }
 
 void slot_notices_greet(const struct cluster *cluster, struct connection *connection) {
-    if (connection->is_in_maintenance || slot_set_is_empty(&cluster->notices.leaving) ||
+    if (connection->maintenance.has_begun || slot_set_is_empty(&cluster->notices.leaving) ||
         !maintenance_has_room(connection)) {
         return;
     }
-    connection->is_in_maintenance = true;
+    maintenance_note_push(connection, true);
     struct reply *reply = connection_push_reply(connection);
     reply_push(reply, 3);
     reply_bulk_string(reply, "SMIGRATING");
@@ -114,7 +114,7 @@ static void push_migrated(struct cluster *cluster, struct connection *connection
         reply_migrated(push, cluster, news->gone, is_tls);
     }
     if (reply_bytes(push) > 0 && maintenance_has_room(connection) && !may_be_waiting(connection)) {
-        connection->is_in_maintenance = false;
+        maintenance_note_push(connection, false);
         atomic_store(&cluster->notices.told_ms, clock_monotonic_us() / 1000);
         reply_append(connection_push_reply(connection), push);
         connection_pushed(connection);

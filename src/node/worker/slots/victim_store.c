@@ -7,7 +7,7 @@
 #define SUBSTITUTE_PARTS 16
 
 static uint64_t offer_of(const struct worker *owner) {
-    return atomic_load_explicit(&owner->eviction_best, memory_order_acquire);
+    return atomic_load_explicit(&owner->removal.eviction_best, memory_order_acquire);
 }
 
 /* Draws one of the stores with the highest score. Returns NULL if there is no offer. */

@@ -11,9 +11,9 @@ void client_link_take(struct client_link *link, const struct connection *connect
         .id = connection->id,
         .fd = connection->transport.fd,
         .command = command,
-        .created_ms = connection->created_ms,
+        .created_ms = connection->origin.created_ms,
     };
-    snprintf(link->peer, sizeof(link->peer), "%s", connection->peer);
-    snprintf(link->own, sizeof(link->own), "%s", connection->own);
+    snprintf(link->peer, sizeof(link->peer), "%s", connection->origin.peer);
+    snprintf(link->own, sizeof(link->own), "%s", connection->origin.own);
     snprintf(link->user, sizeof(link->user), "%s", connection->user->name);
 }

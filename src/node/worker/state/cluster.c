@@ -32,13 +32,14 @@ void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) 
 
 void cluster_read_lease(struct worker *worker) {
     const struct cluster *cluster = worker->node->cluster;
-    worker->boot_ms = (uint64_t)machine_clock_ms(&cluster->clock);
-    atomic_store_explicit(&worker->seen_ms, worker->boot_ms, memory_order_relaxed);
+    worker->lease.boot_ms = (uint64_t)machine_clock_ms(&cluster->clock);
+    atomic_store_explicit(&worker->lease.seen_ms, worker->lease.boot_ms, memory_order_relaxed);
     struct lease lease = {.number = atomic_load(&cluster->lease_number)};
     lease.until_ms = atomic_load(&cluster->lease_until_ms);
-    worker->lease = lease_at_begin(lease, worker->boot_ms);
-    worker->lease_holds = !cluster->is_primary || worker->boot_ms < worker->lease.until_ms;
-    worker->lacks_lease = !worker->lease_holds;
+    worker->lease.begun = lease_at_begin(lease, worker->lease.boot_ms);
+    worker->lease.holds =
+        !cluster->is_primary || worker->lease.boot_ms < worker->lease.begun.until_ms;
+    worker->lease.is_lacking = !worker->lease.holds;
 }
 
 /* The number is read behind the time, and written behind it: so a time that is seen is not of an
@@ -48,7 +49,7 @@ void cluster_check_lease(struct worker *worker) {
     uint64_t now_ms = (uint64_t)machine_clock_ms(&cluster->clock);
     struct lease seen = {.until_ms = atomic_load(&cluster->lease_until_ms)};
     seen.number = atomic_load(&cluster->lease_number);
-    worker->lease_holds = lease_holds(&worker->lease, &seen, now_ms);
+    worker->lease.holds = lease_holds(&worker->lease.begun, &seen, now_ms);
 }
 
 bool cluster_reads_under_lease(const struct cluster *cluster) {

@@ -101,14 +101,14 @@ static inline uint16_t cluster_owning_slot(const struct cluster *cluster, uint32
 /* With cluster-allow-reads-when-down a primary without a lease answers reads: they may be stale. */
 static inline bool cluster_reads_without_lease(const struct worker *worker,
                                                const struct command *command) {
-    return worker->lacks_lease && worker->node->cluster->state.allows_reads_when_down &&
+    return worker->lease.is_lacking && worker->node->cluster->state.allows_reads_when_down &&
            (command->flags & COMMAND_READONLY) != 0 &&
            (command->flags & COMMAND_MAY_REPLICATE) == 0;
 }
 
 /* At the tick's begin: node/worker/state/lease.h. */
 void cluster_read_lease(struct worker *worker);
-/* When it has run: sets worker->lease_holds. */
+/* When it has run: sets worker->lease.holds. */
 void cluster_check_lease(struct worker *worker);
 
 /* Output that was written by then may leave, and is marked so. */
@@ -116,10 +116,10 @@ static inline bool cluster_may_leave(const struct worker *worker, struct connect
     if (LIKELY((connection->flags & CONNECTION_SERVED) == 0)) {
         return true;
     }
-    if (LIKELY(worker->lease_holds)) {
+    if (LIKELY(worker->lease.holds)) {
         connection->flags &= ~(unsigned)CONNECTION_SERVED;
     }
-    return worker->lease_holds;
+    return worker->lease.holds;
 }
 
 /* What CLUSTER INFO tells, but for a primary's lease. */

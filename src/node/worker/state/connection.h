@@ -98,9 +98,6 @@ struct request {
     size_t bytes; /* of the request on the wire */
 };
 
-/* CLIENT RELAXED: node/transactions/scatter.h. */
-enum client_order { ORDER_OF_SERVER, ORDER_STRICT, ORDER_RELAXED };
-
 /* Requests parsed ahead. Lent from the worker's pool while there are any. */
 struct request_list {
     struct list link;
@@ -173,14 +170,6 @@ enum client_face {
     FACE_TUNNEL,     /* the client of another node's standalone port, at the owner of its keys */
 };
 
-/* CLIENT MAINT_NOTIFICATIONS: whether the client wants the pushes, and which address in MOVING. */
-enum maintenance_wish {
-    MAINTENANCE_OFF,
-    MAINTENANCE_BY_IP,
-    MAINTENANCE_BY_NAME,
-    MAINTENANCE_NO_ENDPOINT,
-};
-
 /* Takes over the socket of a client that turns out to be a replica: connection_detach(). */
 struct detachment {
     /* Takes the transport over, or gets NULL if the client left before. Frees the detachment. Runs
@@ -202,6 +191,7 @@ struct replica_words {
     char own_nonce[33];
 };
 
+/* connection_parts.h defines the parts, and names their owners. */
 struct connection {
     /* What travels: the first cache lines, which a worker that runs its requests touches. */
     struct mailbox_node mail;     /* for travelling */
@@ -215,108 +205,62 @@ struct connection {
     enum client_face face;     /* never changes */
     uint8_t private_run_state; /* enum connection_state */
     /* Of a client that sees one server: remote.h. */
-    bool is_diverted;         /* its next request needs more than the short check */
-    bool has_override_plan;   /* `plan` is committing overrides, so the request must run */
-    uint32_t settings_number; /* grows whenever user, database or the like may have changed */
+    bool is_diverted; /* its next request needs more than the short check */
     struct reply reply;
     const struct command_entry *last_command;
     const struct user *user; /* login.h */
     uint64_t commands;
     struct schedule_account account;
     struct gather gather;
-    struct blocked *plan;       /* what the request asks of the cluster, or NULL: node.h */
+    struct client_plan plan;
     uint64_t last_change;       /* log position behind the last change of its own */
     struct quorum_gate *quorum; /* NULL until it waits for a quorum; see quorum_gate.h */
     int64_t pin_ticket_us;      /* since when a request with awaits_pins waits */
-    /* Scripts inside EXEC reuse these two checks, so that the transaction cannot fail halfway. */
-    bool had_memory;         /* memory was available when the running request was admitted */
-    bool has_write_permit;   /* the running request has passed the disk and replica checks */
-    bool has_doubtful_write; /* a write after standby_change has been through a demotion */
+    struct client_permit permit;
     struct outlet *outlet;   /* with FACE_TUNNEL, else NULL */
     struct tracker *tracker; /* NULL until it takes part in tracking; see trackers.h */
-    uint64_t standby_change; /* last_change when WAITSTANDBY last reported on it */
+    struct client_standby standby;
     struct client_pacing pacing;
 
     /* What stays at home. */
     _Alignas(CACHE_LINE_BYTES) struct list link; /* among its home's connections */
     struct list write_link; /* in home's list of those with something to write */
     struct transport transport;
+    struct client_watch watch;
     bool is_away;
-    bool closes;      /* to be freed when it is at home and the tick's stages are over */
-    bool is_writable; /* false: the socket was full; wait for it */
-    bool is_gated;    /* its output waits for the log, and its requests with it */
-    bool is_reading;  /* the watch looks for input */
-    bool is_mute;     /* as CONNECTION_REPLY_OFF, which home cannot see while it is away */
+    bool closes;   /* to be freed when it is at home and the tick's stages are over */
+    bool is_gated; /* its output waits for the log, and its requests with it */
     atomic_bool
         has_missed_push; /* a push was deferred since it left home; any worker may read this */
-    enum client_class away_class; /* when it left: only home sees its subscriptions */
-    size_t away_bytes;            /* its memory when it left, if it had much output; else 0 */
-    uint8_t told;  /* how often the loop has told of input that waits to be read; 0: none does */
-    uint32_t turn; /* requests parsed since others had their turn */
+    uint32_t turn;       /* requests parsed since others had their turn */
     uint64_t id;
 
     /* Set if the connection was accepted beyond maxclients. It is then closed unless it turns out
      * to come from another node: link_candidate.h. Otherwise NULL. */
     struct link_candidate *candidate;
-    bool has_departed;      /* a reply could not be sent because the client has disconnected */
-    bool is_lingering;      /* its input has ended while replies were held: rule 4 of delays.h */
     bool counts_as_blocked; /* while it is suspended: connection_suspend() */
 
-    /* Input. */
-    char *input;
-    size_t input_length;
-    size_t input_capacity;
-    size_t parsed; /* bytes of input that belong to requests already parsed */
-    struct parser parser;
-    struct block *large; /* being collected, or NULL */
-    size_t large_length;
-    size_t large_bytes;     /* collected for arguments of the unfinished request before that one */
-    size_t large_announced; /* bytes of its block counted in the worker's announced_bytes */
-
-    /* Output: the pieces that were put aside, then the reply. Nothing of a piece moves when more
-     * comes, and it is freed when it is out, however far behind the reader stays. */
-    struct list pieces;
-    uint32_t pieces_count;
-    size_t pieces_bytes;
-    size_t sent_bytes;    /* of the first piece, or of the reply if there is none */
-    size_t sent_text;     /* of its buffer */
-    uint32_t sent_blocks; /* of its blocks */
-    size_t sent_of_block;
-    uint64_t gate;       /* log position that the output waits for: gate.h */
-    size_t passed_bytes; /* of the output: the gate let them pass, but the socket was full */
+    struct client_input input;
+    struct client_output output;
+    uint64_t gate; /* log position that the output waits for: gate.h */
     struct push_run push_run;
     struct reply deferred;       /* pushes that arrived while it was busy */
     struct blocked *blocked;     /* its last request waits for others: blocking.h; or NULL */
     struct long_read *long_read; /* what `blocked` waits for, or NULL: long_reads.h */
-    int64_t soft_limit_since_ms; /* output above the soft limit since; 0: it is not */
 
     /* Session. */
     struct detachment *detachment;       /* who takes the socket once the output is out, or NULL */
     struct replica_words *replica_words; /* or NULL */
     struct forwarder *forwarder;         /* of a client whose requests are forwarded, or NULL */
     struct list monitor_link;
-    char *peer;         /* address of the other side, as CLIENT LIST writes it */
-    char *own;          /* and of this side */
-    char *name;         /* CLIENT SETNAME, or NULL */
-    char *library_name; /* CLIENT SETINFO, or NULL */
-    char *library_version;
-    bool asks_for_databases;    /* CLIENT CAPA databases */
-    bool crosses_slots;         /* CLIENT CAPA cross-slot */
-    bool follows_redirects;     /* CLIENT CAPA redirect: redirection.h */
+    struct client_origin origin;
+    struct client_choices client;
+    struct client_maintenance maintenance;
     bool poses_as_replica;      /* of FACE_STANDALONE: the client of a sentinel-replica-port */
     bool has_sentinel_password; /* it has given sentinel-requirepass: sentinel_face.h */
-    bool is_in_maintenance;     /* it was told of a begin, and not yet of the end: maintenance.h */
-    uint8_t order;              /* enum client_order */
-    enum maintenance_wish maintenance;
-    int64_t created_ms; /* steady_ms of the worker, as the next one */
-    int64_t last_active_ms;
-    uint64_t read_bytes;
-    uint64_t written_bytes;
-    uint32_t exec_commands; /* of its last transaction: large_replies.h */
-    /* The recent rate of `commands`, which surveys measure for the web UI. */
-    int64_t surveyed_ms; /* 0: never */
-    uint64_t surveyed_commands;
-    double commands_per_second;
+    int64_t last_active_ms;     /* worker.steady_ms */
+    uint32_t exec_commands;     /* of its last transaction: large_replies.h */
+    struct client_survey survey;
     struct remote_client remote;
     struct delay delay; /* how long the next request has waited, and its timeout: delays.h */
 
@@ -338,7 +282,8 @@ static inline size_t long_reads_bytes(const struct connection *connection) {
 
 /* Bytes that are to be sent. */
 static inline size_t connection_output_bytes(const struct connection *connection) {
-    return connection->pieces_bytes + reply_bytes(&connection->reply) - connection->sent_bytes;
+    return connection->output.pieces_bytes + reply_bytes(&connection->reply) -
+           connection->output.sent_bytes;
 }
 
 static inline struct span *request_args(const struct connection *connection,
@@ -366,7 +311,7 @@ static inline bool connection_sees_one_server(const struct connection *connectio
 /* Whether the client may name the databases that a cluster keeps whole. Tools ask for this at the
  * cluster's own port. */
 static inline bool connection_sees_all_databases(const struct connection *connection) {
-    return connection_sees_one_server(connection) || connection->asks_for_databases;
+    return connection_sees_one_server(connection) || connection->client.asks_for_databases;
 }
 
 static inline bool connection_in_multi(const struct connection *connection) {
@@ -405,7 +350,7 @@ static inline bool connection_has_part(const struct connection *connection) {
 static inline bool connection_is_at_last_request(const struct connection *connection) {
     return (connection->flags & CONNECTION_IN_EXEC) == 0 &&
            connection->requests->next + 1 == connection->requests->count &&
-           connection->parsed == connection->input_length;
+           connection->input.parsed == connection->input.length;
 }
 
 /* CLIENT REPLY: what the running command answers is not sent. */

@@ -16,27 +16,27 @@ int64_t deadline_us_in(int64_t timeout_ms) {
 
 static void is_over(void *context) {
     struct worker *worker = context;
-    worker->deadline_is_over = true;
+    worker->deadlines.is_over = true;
 }
 
 static void start(struct worker *worker, int64_t due_us) {
     int64_t wait_us = due_us - clock_monotonic_us();
     int64_t wait_ms = wait_us <= 0 ? 0 : (wait_us + US_PER_MS - 1) / US_PER_MS;
-    worker->deadline_us = due_us;
-    loop_timer_start(worker->loop, &worker->deadline_timer,
+    worker->deadlines.due_us = due_us;
+    loop_timer_start(worker->loop, &worker->deadlines.timer,
                      (uint64_t)(wait_ms < DEADLINES_PERIOD_MS ? DEADLINES_PERIOD_MS : wait_ms), 0,
                      is_over, worker);
 }
 
 void deadlines_add(struct worker *worker, int64_t due_us) {
     if (due_us != DEADLINE_NEVER &&
-        (!loop_timer_is_running(&worker->deadline_timer) || due_us < worker->deadline_us)) {
+        (!loop_timer_is_running(&worker->deadlines.timer) || due_us < worker->deadlines.due_us)) {
         start(worker, due_us);
     }
 }
 
 bool deadlines_end_tick(struct worker *worker) {
-    const bool was_over = worker->deadline_is_over;
-    worker->deadline_is_over = false;
+    const bool was_over = worker->deadlines.is_over;
+    worker->deadlines.is_over = false;
     return was_over;
 }

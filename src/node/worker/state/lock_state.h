@@ -20,7 +20,8 @@ struct worker;
 
 #define LOCKS_RESERVED 0x100U
 
-/* A worker's locks. Sets of stores are bits, by the index of their workers. */
+/* A worker's locks. Sets of stores are bits, by the index of their workers. Owner: locks,
+ * lock_state. */
 struct locks {
     uint64_t usable;
     uint64_t taken;          /* the usable stores that it has locked */

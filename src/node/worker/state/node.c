@@ -39,7 +39,7 @@ int node_disk_error(const struct node *node) {
 uint64_t node_heap_bytes(const struct node *node) {
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        bytes += atomic_load_explicit(&node->workers[i]->heap_bytes, memory_order_relaxed);
+        bytes += atomic_load_explicit(&node->workers[i]->usage.heap_bytes, memory_order_relaxed);
     }
     return bytes;
 }
@@ -47,7 +47,8 @@ uint64_t node_heap_bytes(const struct node *node) {
 uint64_t node_heap_held_bytes(const struct node *node) {
     uint64_t held = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        held += atomic_load_explicit(&node->workers[i]->heap_held_bytes, memory_order_relaxed);
+        held +=
+            atomic_load_explicit(&node->workers[i]->usage.heap_held_bytes, memory_order_relaxed);
     }
     return held;
 }
@@ -72,7 +73,7 @@ bool node_is_over_memory_by(const struct node *node, int64_t bytes) {
 uint64_t node_log_memory(const struct node *node) {
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        bytes += atomic_load_explicit(&node->workers[i]->batch_bytes, memory_order_relaxed);
+        bytes += atomic_load_explicit(&node->workers[i]->usage.batch_bytes, memory_order_relaxed);
     }
     if (node_state(node)->log != NULL) {
         struct oplog_figures figures;
@@ -92,7 +93,7 @@ uint64_t node_log_memory_all(const struct node *node) {
 int64_t node_thread_bytes(const struct node *node) {
     int64_t bytes = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        bytes += atomic_load_explicit(&node->workers[i]->thread_bytes, memory_order_relaxed);
+        bytes += atomic_load_explicit(&node->workers[i]->usage.thread_bytes, memory_order_relaxed);
     }
     return bytes;
 }

@@ -359,6 +359,7 @@ struct node {
     struct info_history *info_history; /* node/forwarding/info_history.h */
     struct stop stop;
     struct write_token write_token;
+    struct shared_blocks *shared_blocks; /* connection/shared_pushes.h */
     struct quorum quorum; /* what the replicas hold of the log; wakes those whose replies wait */
     atomic_bool log_is_awaited; /* progress_tell_reader() is to call log_grew */
     struct mutex memory_mutex;  /* taken by the worker that measures */
@@ -400,8 +401,13 @@ static inline bool node_can_shrink(const struct node *node) {
     return node_cold(node) != NULL || node_compresses(node);
 }
 
+/* Returns all flags that are set. */
+static inline unsigned node_flags(const struct node *node) {
+    return atomic_load(&node->private_flags);
+}
+
 static inline bool node_has_flag(const struct node *node, enum node_flag flag) {
-    return (atomic_load(&node->private_flags) & (unsigned)flag) != 0;
+    return (node_flags(node) & (unsigned)flag) != 0;
 }
 
 void node_set_flag(struct node *node, enum node_flag flag, bool is_set);

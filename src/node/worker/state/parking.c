@@ -3,6 +3,7 @@
 #include "base/compare.h"
 #include "base/memory.h"
 #include "node/worker/state/connection_state.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/worker.h"
 
 #include <stdlib.h>
@@ -112,6 +113,7 @@ void parking_wake_all(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *worker = node->workers[i];
         worker->parking.retries_all = true;
+        progress_note_change(worker);
         if (worker->parking.occupied != 0) {
             loop_wake(worker->loop);
         }
@@ -152,7 +154,7 @@ static int compare_tickets(const void *one, const void *other) {
 static void order_released(struct worker *worker, const struct list *before) {
     size_t count = 0;
     bool is_sorted = true;
-    for (struct list *link = before->next; link != &worker->runnable; link = link->next) {
+    for (struct list *link = before->next; link != &worker->queues.runnable; link = link->next) {
         is_sorted &= count++ == 0 || ticket_at(link->previous) <= ticket_at(link);
     }
     worker->parking.retries += count;
@@ -165,21 +167,22 @@ static void order_released(struct worker *worker, const struct list *before) {
     }
     qsort(links, count, sizeof(*links), compare_tickets);
     for (size_t i = 0; i < count; i++) {
-        connection_move(connection_at(links[i]), CONNECTION_RUNNABLE, &worker->runnable);
+        connection_move(connection_at(links[i]), CONNECTION_RUNNABLE, &worker->queues.runnable);
     }
     memory_free(links);
 }
 
 void parking_release(struct worker *worker, uint64_t holds, uint64_t firsts) {
     struct parking *parking = &worker->parking;
-    const struct list *before = worker->runnable.previous;
+    const struct list *before = worker->queues.runnable.previous;
     for (uint64_t left = parking->occupied; left != 0; left &= left - 1) {
         const enum hold hold = (enum hold)__builtin_ctzll(left);
         struct list *queue = &parking->queues[hold];
         if ((holds & HOLD_BIT(hold)) != 0) {
-            connection_move_all(queue, CONNECTION_RUNNABLE, &worker->runnable);
+            connection_move_all(queue, CONNECTION_RUNNABLE, &worker->queues.runnable);
         } else if ((firsts & HOLD_BIT(hold)) != 0 && !list_is_empty(queue)) {
-            connection_move(connection_at(queue->next), CONNECTION_RUNNABLE, &worker->runnable);
+            connection_move(connection_at(queue->next), CONNECTION_RUNNABLE,
+                            &worker->queues.runnable);
         }
         if (list_is_empty(queue)) {
             parking->occupied &= ~HOLD_BIT(hold);
@@ -189,14 +192,14 @@ void parking_release(struct worker *worker, uint64_t holds, uint64_t firsts) {
 }
 
 void parking_release_if(struct worker *worker, bool (*is_due)(struct connection *connection)) {
-    const struct list *before = worker->runnable.previous;
+    const struct list *before = worker->queues.runnable.previous;
     for (uint64_t left = worker->parking.occupied; left != 0; left &= left - 1) {
         struct list *queue = &worker->parking.queues[__builtin_ctzll(left)];
         for (struct list *link = queue->next; link != queue;) {
             struct connection *connection = connection_at(link);
             link = link->next;
             if (is_due(connection)) {
-                connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
+                connection_move(connection, CONNECTION_RUNNABLE, &worker->queues.runnable);
             }
         }
     }

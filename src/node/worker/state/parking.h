@@ -75,7 +75,7 @@ struct parking_place {
     uint64_t probed_tick; /* the tick that retries it without a wake-up, or 0: holds.h */
 };
 
-/* A worker's queues. The masks are sets of causes. Only parking.c and holds.c write the fields. */
+/* A worker's queues. The masks are sets of causes. Owner: parking, holds. */
 struct parking {
     uint64_t occupied; /* includes every cause whose queue is not empty */
     bool retries_all;  /* parking_wake_all() has been called */
@@ -86,7 +86,7 @@ struct parking {
     struct loop_timer timer;
     struct list queues[HOLDS];
 
-    unsigned node_state;          /* as of the last holds_step() */
+    uint64_t node_state;          /* as of the last holds_step() */
     int64_t first_tickets[HOLDS]; /* of each queue's first request, likewise */
     bool checks_wake_ups;         /* this field and the next two are for test builds */
     uint64_t suspected;           /* a request has run, and the wake-up has not arrived yet */

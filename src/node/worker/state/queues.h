@@ -18,8 +18,10 @@ static inline bool queues_classify(struct worker *worker, struct connection *con
 
 /* Chooses the queue that the read or run stage serves next. Returns NULL if both are empty. */
 static inline struct list *queues_choose(struct worker *worker, enum schedule_stage stage) {
-    struct list *arrivals = stage == SCHEDULE_READ ? &worker->readable : &worker->runnable;
-    struct list *backlog = stage == SCHEDULE_READ ? &worker->read_backlog : &worker->run_backlog;
+    struct list *arrivals =
+        stage == SCHEDULE_READ ? &worker->queues.readable : &worker->queues.runnable;
+    struct list *backlog =
+        stage == SCHEDULE_READ ? &worker->queues.read_backlog : &worker->queues.run_backlog;
     if (UNLIKELY(!list_is_empty(backlog)) &&
         (list_is_empty(arrivals) || schedule_backlog_is_due(&worker->schedule, stage))) {
         worker->schedule.was_served[stage] = true;

@@ -27,8 +27,8 @@ static inline const char *redirection_find(const struct node *node,
                                            const struct connection *connection, unsigned flags) {
     unsigned redirected =
         COMMAND_WRITE | ((connection->flags & CONNECTION_READONLY) != 0 ? 0 : COMMAND_READONLY);
-    return connection->follows_redirects && (flags & redirected) != 0 && node->cluster == NULL &&
-                   node_state(node)->redirection[0] != '\0'
+    return connection->client.follows_redirects && (flags & redirected) != 0 &&
+                   node->cluster == NULL && node_state(node)->redirection[0] != '\0'
                ? node_state(node)->redirection
                : NULL;
 }

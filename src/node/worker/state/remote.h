@@ -72,9 +72,10 @@ struct remote_wait {
 struct remote_client {
     /* On the entry node. These fields belong to the connection's home. */
     struct remote_operation *operation; /* or NULL */
-    bool is_blocked;                    /* the next request has blocked on another node */
-    bool holds_output;                  /* other nodes have yet to acknowledge a subscription */
-    bool is_killed;                     /* its own cluster-wide CLIENT KILL has matched it */
+    uint32_t settings_number; /* grows whenever user, database or the like may have changed */
+    bool is_blocked;          /* the next request has blocked on another node */
+    bool holds_output;        /* other nodes have yet to acknowledge a subscription */
+    bool is_killed;           /* its own cluster-wide CLIENT KILL has matched it */
 
     /* In a tunnel. These fields travel with the connection. */
     bool only_counts;            /* PUBLISH counts subscribers, but delivers nothing */

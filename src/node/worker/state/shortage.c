@@ -10,7 +10,7 @@
 bool shortage_store_can_compress(const struct worker *owner) {
     return compression_sweep_promises(
         owner->node->keyspace->stores[owner->index],
-        atomic_load_explicit(&owner->heap_bytes, memory_order_relaxed));
+        atomic_load_explicit(&owner->usage.heap_bytes, memory_order_relaxed));
 }
 
 bool shortage_can_compress(const struct node *node) {
@@ -25,7 +25,7 @@ bool shortage_can_compress(const struct node *node) {
 bool shortage_store_can_spill(const struct worker *owner) {
     return !cold_sweep_is_exhausted_at(
         owner->node->keyspace->stores[owner->index],
-        atomic_load_explicit(&owner->heap_bytes, memory_order_relaxed));
+        atomic_load_explicit(&owner->usage.heap_bytes, memory_order_relaxed));
 }
 
 bool shortage_can_spill(const struct node *node) {
@@ -46,8 +46,8 @@ bool shortage_is_tolerated(const struct node *node) {
 uint64_t shortage_best_other_offer(const struct worker *owner) {
     uint64_t best = EVICTION_OFFER_NONE;
     for (uint32_t i = 0; i < owner->node->worker_count; i++) {
-        const uint64_t offer =
-            atomic_load_explicit(&owner->node->workers[i]->eviction_best, memory_order_acquire);
+        const uint64_t offer = atomic_load_explicit(&owner->node->workers[i]->removal.eviction_best,
+                                                    memory_order_acquire);
         best = i != owner->index && offer > best ? offer : best;
     }
     return best;
@@ -99,7 +99,7 @@ bool shortage_lacks_slots(const struct node *node) {
 }
 
 bool shortage_has_offer(const struct worker *worker) {
-    return atomic_load(&worker->eviction_best) != EVICTION_OFFER_NONE ||
+    return atomic_load(&worker->removal.eviction_best) != EVICTION_OFFER_NONE ||
            shortage_best_other_offer(worker) != EVICTION_OFFER_NONE;
 }
 

@@ -3,14 +3,20 @@
 #include "base/io/clock.h"
 
 void worker_post(struct worker *worker, struct post *post) {
-    if (mailbox_push(&worker->mailbox, &post->mail)) {
+    if (mailbox_push(&worker->mail.posts, &post->mail)) {
         loop_wake(worker->loop);
     }
 }
 
 void worker_post_to_store(struct worker *worker, struct post *post) {
-    if (mailbox_push(&worker->store_posts, &post->mail)) {
+    if (mailbox_push(&worker->mail.store_posts, &post->mail)) {
         worker_ask_chores(worker);
+    }
+}
+
+void worker_post_newcomer(struct worker *worker, struct post *post) {
+    if (mailbox_push(&worker->mail.newcomers, &post->mail)) {
+        loop_wake(worker->loop);
     }
 }
 

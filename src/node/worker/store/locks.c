@@ -7,6 +7,7 @@
 #include "node/worker/connection/refusal.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/request/key_holds.h"
+#include "node/worker/slots/compacting.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/state/deadlines.h"
 
@@ -42,9 +43,7 @@ static void enter(struct worker *worker, struct worker *owner) {
     worker->locks.usable |= worker_bit(owner);
     worker->locks.borrowed += owner != worker;
     tick_work_enter(&worker->work, store);
-    if (worker->appended < owner->locks.changed) {
-        worker->appended = owner->locks.changed;
-    }
+    gate_follow_position(worker, owner->locks.changed);
     if (store->now_ms < worker->now_ms) {
         store_tick(store, worker->now_ms);
     }
@@ -64,9 +63,9 @@ static void leave(struct worker *worker, struct worker *owner) {
     struct store *store = worker_store(owner);
     bool has_chores = !list_is_empty(&store->graveyard) || !list_is_empty(&store->watches.ready);
     tick_work_leave(&worker->work, store);
-    worker->grown_bytes += heap_take_growth(&store->heap);
+    compacting_take_growth(worker, store);
     removal_note_keys(owner);
-    owner->locks.changed = worker->appended;
+    owner->locks.changed = worker->gate.appended;
     unsigned state =
         atomic_fetch_and_explicit(&owner->locks.state, ~LOCKS_HOLDER, memory_order_release);
     if (UNLIKELY(has_chores || ((state & LOCKS_RESERVED) != 0 && owner != worker))) {

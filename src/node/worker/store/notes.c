@@ -2,7 +2,6 @@
 
 #include "base/io/clock.h"
 #include "core/execute/secrets.h"
-#include "node/worker/connection/batch_memory.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/request/session.h"
 #include "node/worker/state/cluster.h"
@@ -28,14 +27,9 @@ static void add_note(struct worker *worker, const struct note *note) {
         return;
     }
     struct buffer room = BUFFER_EMPTY;
-    const struct effect_record record = {
-        .effect = note_effect(note, &room),
-        .slot = EFFECT_NODE_SLOT,
-        .is_joined = worker->group_is_open,
-    };
-    batch_memory_write(worker, &record);
+    struct effect_record record = {.effect = note_effect(note, &room), .slot = EFFECT_NODE_SLOT};
+    gate_record(worker, &record);
     buffer_free(&room);
-    worker->group_is_open = true;
 }
 
 static void add_change(struct worker *worker, const struct note_change *change) {
@@ -57,10 +51,10 @@ void notes_write_change(struct worker *worker, const struct note_change *change)
 void notes_describe_client(const struct connection *connection, struct note_change *change,
                            struct buffer *room) {
     const size_t client_at = room->length;
-    note_append_word(room, span_of_string(connection->peer));
+    note_append_word(room, span_of_string(connection->origin.peer));
     const size_t name_at = room->length;
-    if (connection->name != NULL) {
-        note_append_word(room, span_of_string(connection->name));
+    if (connection->client.name != NULL) {
+        note_append_word(room, span_of_string(connection->client.name));
     }
     const size_t user_at = room->length;
     note_append_word(room, span_of_string(connection->user->name));
@@ -91,25 +85,25 @@ void notes_count_databases(void *context, const struct call *call, enum database
     struct worker *worker = context;
     notes_report_flush(worker, call, change, keys);
     notes_watch_group(worker);
-    if (worker->databases_change == DATABASES_SWAPPED && change != DATABASES_SWAPPED) {
-        worker->databases_keys = 0;
+    if (worker->notes.databases_change == DATABASES_SWAPPED && change != DATABASES_SWAPPED) {
+        worker->notes.databases_keys = 0;
     }
-    if (change > worker->databases_change || (change == DATABASES_FLUSHED && keys > 0)) {
-        worker->flushed_database = call->database;
+    if (change > worker->notes.databases_change || (change == DATABASES_FLUSHED && keys > 0)) {
+        worker->notes.flushed_database = call->database;
     }
-    if (change > worker->databases_change) {
-        worker->databases_change = change;
+    if (change > worker->notes.databases_change) {
+        worker->notes.databases_change = change;
     }
-    if (change != DATABASES_SWAPPED || worker->databases_change == DATABASES_SWAPPED) {
-        worker->databases_keys += keys;
+    if (change != DATABASES_SWAPPED || worker->notes.databases_change == DATABASES_SWAPPED) {
+        worker->notes.databases_keys += keys;
     }
 }
 
 void notes_mark_command(void *context, uint64_t keys) {
     struct worker *worker = context;
     notes_watch_group(worker);
-    worker->command_is_marked = true;
-    worker->marked_keys = keys;
+    worker->notes.command_is_marked = true;
+    worker->notes.marked_keys = keys;
 }
 
 /* A flush inside EXEC or a script is noted under its own name. Its arguments name the command
@@ -117,8 +111,8 @@ void notes_mark_command(void *context, uint64_t keys) {
 static void add_databases_change(struct worker *worker, const struct note_change *origin) {
     struct buffer arguments = BUFFER_EMPTY;
     struct note_change change = *origin;
-    change.command = span_of_string(name_of(worker->databases_change));
-    change.keys = worker->databases_keys;
+    change.command = span_of_string(name_of(worker->notes.databases_change));
+    change.keys = worker->notes.databases_keys;
     if (span_equal(change.command, origin->command)) {
         buffer_append_span(&arguments, origin->arguments);
     } else {
@@ -128,9 +122,10 @@ static void add_databases_change(struct worker *worker, const struct note_change
         buffer_append_span(&arguments, origin->arguments);
         buffer_append_byte(&arguments, ')');
     }
-    if (worker->databases_change == DATABASES_FLUSHED && worker->flushed_database != 0) {
+    if (worker->notes.databases_change == DATABASES_FLUSHED &&
+        worker->notes.flushed_database != 0) {
         buffer_format(&arguments, "%s(db %u)", arguments.length == 0 ? "" : " ",
-                      worker->flushed_database);
+                      worker->notes.flushed_database);
     }
     change.arguments = buffer_span(&arguments);
     add_change(worker, &change);
@@ -140,21 +135,20 @@ static void add_databases_change(struct worker *worker, const struct note_change
 /* A group that flushes and also changes many keys gets both notes. Readers take the keys of the
  * first one for those of the flush. */
 void notes_end_group(struct worker *worker, const struct note_change *origin) {
-    if (worker->databases_change != DATABASES_KEPT) {
+    if (worker->notes.databases_change != DATABASES_KEPT) {
         add_databases_change(worker, origin);
     }
     struct note_change change = *origin;
     change.keys =
-        writes_change_notes(worker->node) ? key_tally_count(&worker->group_keys).written : 0;
+        writes_change_notes(worker->node) ? key_tally_count(&worker->notes.group_keys).written : 0;
     if (change.keys > NOTE_KEYS_MIN) {
         add_change(worker, &change);
-    } else if (worker->command_is_marked) {
-        change.keys = worker->marked_keys;
+    } else if (worker->notes.command_is_marked) {
+        change.keys = worker->notes.marked_keys;
         add_change(worker, &change);
     }
     gate_begin_group(worker);
-    key_tally_free(&worker->group_keys);
-    worker->group_is_watched = false;
+    key_tally_free(&worker->notes.group_keys);
 }
 
 void notes_describe_command(const struct span *args, uint32_t args_count,
@@ -224,14 +218,14 @@ static void add_inner_change(struct worker *worker, enum note_kind kind,
 void notes_end_command(struct worker *worker, const struct connection *connection,
                        const struct queued_command *command, uint64_t redacted) {
     if ((connection->flags & CONNECTION_IN_GROUP) != 0) {
-        if (worker->command_is_marked) {
-            add_inner_change(worker, NOTE_CHANGE, connection, command, worker->marked_keys);
-            worker->command_is_marked = false;
+        if (worker->notes.command_is_marked) {
+            add_inner_change(worker, NOTE_CHANGE, connection, command, worker->notes.marked_keys);
+            worker->notes.command_is_marked = false;
         }
     } else if (node_state(worker->node)->busy_error == NULL) {
         if ((connection->flags & CONNECTION_BULK_SHARE) != 0) {
-            worker->marked_keys = key_tally_count(&worker->group_keys).written;
-            worker->command_is_marked = worker->marked_keys > 0;
+            worker->notes.marked_keys = key_tally_count(&worker->notes.group_keys).written;
+            worker->notes.command_is_marked = worker->notes.marked_keys > 0;
         }
         struct description text = describe(connection, command, redacted);
         notes_end_group(worker, &text.change);
@@ -241,13 +235,13 @@ void notes_end_command(struct worker *worker, const struct connection *connectio
 
 void notes_end_part(struct worker *worker, const struct connection *connection,
                     const struct queued_command *command, uint32_t shards) {
-    if (!worker->group_is_watched || worker->group_keys.runs * shards <= NOTE_KEYS_MIN) {
+    if (!worker->gate.group.is_watched || worker->notes.group_keys.runs * shards <= NOTE_KEYS_MIN) {
         return;
     }
-    const uint64_t keys = key_tally_count(&worker->group_keys).written;
+    const uint64_t keys = key_tally_count(&worker->notes.group_keys).written;
     if (keys > NOTE_KEYS_MIN && !is_exec(command)) { /* notes_end_command() covers a large EXEC. */
         add_inner_change(worker, NOTE_CHANGE, connection, command, keys);
-        key_tally_free(&worker->group_keys);
+        key_tally_free(&worker->notes.group_keys);
     } else if (keys <= NOTE_KEYS_MIN && keys * shards > NOTE_KEYS_MIN) {
         add_inner_change(worker, NOTE_PART, connection, command, keys);
     }
@@ -360,7 +354,7 @@ void notes_learn(const struct node *node, const struct effect *effect) {
 /* Whether the worker may append a note that no request has caused. */
 static bool may_write_unasked(const struct worker *worker) {
     return node_state(worker->node)->log != NULL && !worker->is_paused && !worker->log_has_failed &&
-           !worker->lacks_lease && !node_log_is_at_max(worker->node);
+           !worker->lease.is_lacking && !node_log_is_at_max(worker->node);
 }
 
 /* Writes nothing while a client waits for replicas. A GETACK follows each frame then, so the log
@@ -393,10 +387,15 @@ bool notes_write_clock(struct worker *worker, const struct note_clock *step) {
     return true;
 }
 
+void notes_start_clock(struct worker *worker) {
+    worker->notes.clock_check =
+        (struct clock_check){.wall_ms = clock_wall_ms(), .boot_ms = clock_boot_ms()};
+}
+
 void notes_check_clock(struct worker *worker) {
     struct node *node = worker->node;
     const bool is_writer = writes_timestamps(node);
-    const struct clock_check last = worker->clock_check;
+    const struct clock_check last = worker->notes.clock_check;
     struct clock_check now = {.position =
                                   is_writer ? oplog_end_position(node_state(node)->log) : 0};
     now.boot_ms = clock_boot_ms();
@@ -411,7 +410,7 @@ void notes_check_clock(struct worker *worker) {
         !notes_write_clock(worker, &step)) {
         return; /* The next check sees the same step. */
     }
-    worker->clock_check = now;
+    worker->notes.clock_check = now;
 }
 
 /* This note only saves a reader time. So it leaves the log alone while writes are paused or

@@ -24,6 +24,7 @@
 
 #include "core/commands/note.h"
 #include "core/execute/queued_command.h"
+#include "node/worker/connection/gate.h"
 #include "node/worker/state/worker.h"
 
 #define NOTES_DISTANCE_BYTES ((uint64_t)16 * 1024 * 1024)
@@ -32,12 +33,12 @@
 
 /* Has the running group watched from here on, unless it is already: it may change many keys. */
 static inline void notes_watch_group(struct worker *worker) {
-    if (!worker->group_is_watched) {
-        worker->group_is_watched = true;
-        key_tally_clear(&worker->group_keys);
-        worker->databases_change = DATABASES_KEPT;
-        worker->databases_keys = 0;
-        worker->command_is_marked = false;
+    if (!worker->gate.group.is_watched) {
+        gate_watch_group(worker);
+        key_tally_clear(&worker->notes.group_keys);
+        worker->notes.databases_change = DATABASES_KEPT;
+        worker->notes.databases_keys = 0;
+        worker->notes.command_is_marked = false;
     }
 }
 
@@ -45,10 +46,10 @@ static inline void notes_watch_group(struct worker *worker) {
  * names, so most commands need no watch. */
 static inline void notes_count_key(struct worker *worker, const struct call *call,
                                    const struct place *place, const struct effect *effect) {
-    if (UNLIKELY(worker->group_is_watched || call->args_count > NOTE_KEYS_MIN) &&
+    if (UNLIKELY(worker->gate.group.is_watched || call->args_count > NOTE_KEYS_MIN) &&
         !event_is_unasked(effect->event)) {
         notes_watch_group(worker);
-        key_tally_add(&worker->group_keys, place->hash + place->database, false);
+        key_tally_add(&worker->notes.group_keys, place->hash + place->database, false);
     }
 }
 
@@ -72,9 +73,9 @@ void notes_mark_command(void *context, uint64_t keys);
 
 /* Whether the watched group may need a note. Then one of the next two functions ends it. */
 static inline bool notes_may_be_due(const struct worker *worker) {
-    return UNLIKELY(worker->group_is_watched) &&
-           (worker->group_keys.runs > NOTE_KEYS_MIN || worker->databases_change != DATABASES_KEPT ||
-            worker->command_is_marked);
+    return UNLIKELY(worker->gate.group.is_watched) &&
+           (worker->notes.group_keys.runs > NOTE_KEYS_MIN ||
+            worker->notes.databases_change != DATABASES_KEPT || worker->notes.command_is_marked);
 }
 
 /* A command has run. Unless EXEC or a script has called it, its group ends. `redacted` has a bit
@@ -115,6 +116,9 @@ void notes_write_undo(struct worker *worker, enum note_kind kind);
 void notes_pay_padding(const struct worker *worker);
 
 /* ---- clock notes ---- */
+
+/* Takes the first reading of the clocks, before the worker's thread starts. */
+void notes_start_clock(struct worker *worker);
 
 /* Appends a clock note if a primary's wall clock was stepped since the last call. On worker 0, each
  * period. */

@@ -1,7 +1,6 @@
 #include "node/worker/store/recording.h"
 
 #include "base/paging.h"
-#include "node/worker/connection/batch_memory.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/slots/replica_expiry.h"
 #include "node/worker/store/notes.h"
@@ -17,7 +16,7 @@ static void write_paged(struct worker *worker, struct effect_record entry) {
         entry.effect.block = block;
         entry.effect.value = block_span(block);
     }
-    batch_memory_write(worker, &entry);
+    gate_record(worker, &entry);
     block_release(block);
 }
 
@@ -29,9 +28,7 @@ static void record(void *context, const struct call *call, const struct place *p
         worker->running->flags |= CONNECTION_HAS_WRITTEN | CONNECTION_WROTE;
         worker->running->pacing.recent_bytes += effect->field.length + effect->value.length;
     }
-    struct effect_record entry = {
-        .effect = *effect, .slot = EFFECT_NODE_SLOT, .is_joined = worker->group_is_open};
-    worker->group_is_open = true;
+    struct effect_record entry = {.effect = *effect, .slot = EFFECT_NODE_SLOT};
     if (LIKELY(place != NULL)) {
         entry.key = place->key;
         entry.database = place->database;
@@ -41,7 +38,7 @@ static void record(void *context, const struct call *call, const struct place *p
             notes_count_key(worker, call, place, effect);
         }
     } else {
-        worker->has_changed_all = true;
+        gate_open_all(worker);
     }
     if (UNLIKELY(effect->value.length >= PACING_HEAVY_BYTES)) {
         worker->may_hold = true; /* The rest of this tick could fill the WAL. */
@@ -50,7 +47,7 @@ static void record(void *context, const struct call *call, const struct place *p
             return;
         }
     }
-    batch_memory_write(worker, &entry);
+    gate_record(worker, &entry);
 }
 
 /* Observes an effect on a replica: logs it unless the log is a copy of the primary's, and remembers

@@ -28,17 +28,17 @@ static void recall_from_stop(struct worker *worker) {
     send_home(&stop->waiting);
     mutex_unlock(&stop->mutex);
     if (oplog_batch_bytes(&worker->batch) == 0) { /* Else their replies may depend on the batch. */
-        LIST_FOR_EACH(link, &worker->stopping) {
+        LIST_FOR_EACH(link, &worker->queues.stopping) {
             gate_carry(worker, connection_at(link));
         }
-        send_home(&worker->stopping);
+        send_home(&worker->queues.stopping);
     }
 }
 
 void busy_begin(struct worker *worker, const char *error, bool has_written) {
     /* So what others have changed in this tick can be answered. What a transaction has changed
      * before the script began stays with what comes behind it. */
-    if (!has_written && !worker->group_is_open) {
+    if (!has_written && !worker->gate.group.is_open) {
         gate_append(worker);
     } else if (node_state(worker->node)->log != NULL) {
         oplog_seal(node_state(worker->node)->log, OPLOG_NOW); /* It has nothing of the script. */
@@ -63,8 +63,7 @@ void busy_step(struct worker *worker) {
     const struct node *node = worker->node;
     struct connection *running = worker->running;
     uint64_t redacted_args = worker->redacted_args;
-    bool group_is_open = worker->group_is_open;
-    bool group_is_watched = worker->group_is_watched;
+    const struct record_group group = worker->gate.group;
     bool is_late = worker->is_late;
     int64_t time_us = worker->time_us;
     worker->is_late = false; /* The script's time stands. */
@@ -73,8 +72,7 @@ void busy_step(struct worker *worker) {
     }
     worker->is_late = is_late;
     worker->time_us = time_us;
-    worker->group_is_open = group_is_open;
-    worker->group_is_watched = group_is_watched;
+    gate_resume_group(worker, group);
     worker->redacted_args = redacted_args;
     worker->running = running;
 }

@@ -17,6 +17,7 @@
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/dispatch.h"
 #include "node/worker/running/parsing.h"
+#include "node/worker/session/client_commands.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/state/trackers.h"
 
@@ -39,21 +40,25 @@ struct connection *connection_new(struct worker *home, struct transport *transpo
         network_peer_address(fd, peer);
         network_own_address(fd, own);
     }
-    connection->peer = memory_copy_string(peer);
-    connection->own = memory_copy_string(own);
-    connection->is_writable = true;
+    connection->origin.peer = memory_copy_string(peer);
+    connection->origin.own = memory_copy_string(own);
+    connection->watch.is_writable = true;
     list_init(&connection->write_link);
     list_init(&connection->monitor_link);
-    list_init(&connection->pieces);
-    parser_init(&connection->parser);
+    list_init(&connection->output.pieces);
+    parser_init(&connection->input.parser);
     reply_init(&connection->reply, 2);
     reply_init(&connection->deferred, 2);
-    connection->created_ms = home->steady_ms;
+    connection->origin.created_ms = home->steady_ms;
     connection->last_active_ms = home->steady_ms;
     login_reset(connection);
     connection_limit_reply(connection);
     quorum_gate_configure(connection);
     return connection;
+}
+
+void connection_set_peer(struct connection *connection, struct span peer) {
+    client_text_set(&connection->origin.peer, peer);
 }
 
 void connection_free(struct connection *connection) {
@@ -88,11 +93,11 @@ void connection_free(struct connection *connection) {
     reply_free(&connection->reply);
     reply_free(&connection->deferred);
     transit_forget(connection);
-    memory_free(connection->peer);
-    memory_free(connection->own);
-    memory_free(connection->name);
-    memory_free(connection->library_name);
-    memory_free(connection->library_version);
+    memory_free(connection->origin.peer);
+    memory_free(connection->origin.own);
+    memory_free(connection->client.name);
+    memory_free(connection->client.library_name);
+    memory_free(connection->client.library_version);
     memory_free(connection);
 }
 
@@ -117,11 +122,11 @@ void connection_end_wait_if_left(struct connection *connection) {
     connection_end_suspension(connection);
     if (connection->blocked != NULL) {
         blocking_forget(connection);
-        connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
+        connection_move(connection, CONNECTION_RUNNABLE, &connection->home->queues.runnable);
     } else if (waits_remotely) {
         /* Closing the tunnels ends the wait on the owner. */
         remote_notify(connection, &(struct remote_event){.kind = REMOTE_CLOSED});
-        connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
+        connection_move(connection, CONNECTION_RUNNABLE, &connection->home->queues.runnable);
     }
 }
 
@@ -134,12 +139,13 @@ static void readable(void *context, unsigned events) {
         return;
     }
     if ((events & LOOP_WRITE) != 0) {
-        connection->is_writable = true;
+        connection->watch.is_writable = true;
         connection_mark_output(connection);
         if (!connection->is_away) {
-            connection->is_reading = true;
+            connection->watch.is_reading = true;
         }
-        transport_watch_change(&connection->transport, connection->is_reading ? LOOP_READ : 0);
+        transport_watch_change(&connection->transport,
+                               connection->watch.is_reading ? LOOP_READ : 0);
     }
     if ((events & LOOP_READ) == 0) {
         return;
@@ -152,16 +158,17 @@ static void readable(void *context, unsigned events) {
             return;
         }
     }
-    if (connection->told > 0 && connection->told < CONNECTION_TOLD_MAX) {
-        connection->told++;
+    if (connection->watch.told > 0 && connection->watch.told < CONNECTION_TOLD_MAX) {
+        connection->watch.told++;
         return;
     }
     if (connection->is_away || connection_state_has_queue(connection_state(connection)) ||
         (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0) {
         /* Its turn has not come yet, or never will: the loop shall not tell of it again and
          * again. */
-        transport_watch_change(&connection->transport, connection->is_writable ? 0 : LOOP_WRITE);
-        connection->is_reading = false;
+        transport_watch_change(&connection->transport,
+                               connection->watch.is_writable ? 0 : LOOP_WRITE);
+        connection->watch.is_reading = false;
         /* The client may have left, or may have to send on before it reads. */
         parking_wake_connection(connection, HOLDS_ALL & ~HOLD_BIT(HOLD_GATE));
         return;
@@ -171,12 +178,12 @@ static void readable(void *context, unsigned events) {
     if (UNLIKELY(connection_state(connection) != CONNECTION_IDLE)) {
         return;
     }
-    connection->told = 1;
-    connection_transition(connection, CONNECTION_IDLE, CONNECTION_READABLE, &home->readable);
+    connection->watch.told = 1;
+    connection_transition(connection, CONNECTION_IDLE, CONNECTION_READABLE, &home->queues.readable);
 }
 
 void connection_watch(struct connection *connection) {
-    connection->is_reading = true;
+    connection->watch.is_reading = true;
     transport_watch(&connection->transport, connection->home->loop, LOOP_READ, readable,
                     connection);
 }

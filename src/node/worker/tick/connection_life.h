@@ -11,6 +11,9 @@
 /* Takes the transport, which may have no socket: then the connection is never watched. */
 struct connection *connection_new(struct worker *home, struct transport *transport, bool is_unix);
 
+/* Gives a tunnel the address of its client at the entry node. */
+void connection_set_peer(struct connection *connection, struct span peer);
+
 /* At home only. Closes the socket and forgets everything the connection took part in. */
 void connection_free(struct connection *connection);
 

@@ -42,8 +42,20 @@ uint64_t housekeeping_period_ms(void) {
                : HOUSEKEEPING_PERIOD_MS;
 }
 
+/* Timer callback: makes the next tick do the work of a period. */
+static void period_is_over(void *context) {
+    struct worker *worker = context;
+    worker->housekeeping.is_due = true;
+}
+
 void housekeeping_start(struct worker *worker) {
-    worker->memory = memory_thread_find();
+    loop_timer_start(worker->loop, &worker->housekeeping.cron, HOUSEKEEPING_PERIOD_MS,
+                     housekeeping_period_ms(), period_is_over, worker);
+}
+
+void housekeeping_begin_period(struct worker *worker) {
+    worker->housekeeping.is_due = false;
+    worker->steady_ms = clock_monotonic_us() / US_PER_MS;
 }
 
 /* An idle connection gives back what it keeps for speed. */
@@ -62,7 +74,7 @@ static void sweep_one(struct worker *worker, struct connection *connection) {
         return;
     }
     /* What it sent behind the held request waits unread, so the loop does not tell of its end. */
-    if (connection_is_kept(connection) && !connection->is_reading) {
+    if (connection_is_kept(connection) && !connection->watch.is_reading) {
         connection_end_wait_if_left(connection);
         if (connection->closes) {
             return;
@@ -103,11 +115,11 @@ static void sweep(struct worker *worker) {
 /* Once a worker has nothing to do, what it keeps for speed is of no use. */
 static void rest(struct worker *worker) {
     bool rests = worker->executor.commands_processed ==
-                 atomic_load_explicit(&worker->commands_seen, memory_order_relaxed);
-    if (rests && !worker->rests) {
+                 atomic_load_explicit(&worker->housekeeping.commands_seen, memory_order_relaxed);
+    if (rests && !worker->housekeeping.rests) {
         memory_forget_freed();
     }
-    worker->rests = rests;
+    worker->housekeeping.rests = rests;
 }
 
 /* Publishes a counter with its correction: client_counts.h. */
@@ -119,25 +131,31 @@ static void publish_corrected(atomic_uint_least64_t *seen, uint64_t count, int64
 /* Publishes the counters that other threads sample. */
 static void publish_counters(struct worker *worker) {
     const struct executor_corrections *corrections = &worker->executor.corrections;
-    publish_corrected(&worker->client_commands_seen, worker->executor.commands_processed,
-                      corrections->commands);
-    publish_corrected(&worker->client_read_bytes_seen, worker->read_bytes + worker->work.read_bytes,
+    publish_corrected(&worker->housekeeping.client_commands_seen,
+                      worker->executor.commands_processed, corrections->commands);
+    publish_corrected(&worker->housekeeping.client_read_bytes_seen,
+                      worker->traffic.read_bytes + worker->work.read_bytes,
                       corrections->read_bytes);
-    publish_corrected(&worker->client_written_bytes_seen,
-                      worker->written_bytes + worker->work.written_bytes,
+    publish_corrected(&worker->housekeeping.client_written_bytes_seen,
+                      worker->traffic.written_bytes + worker->work.written_bytes,
                       corrections->written_bytes);
-    atomic_store_explicit(&worker->commands_seen, worker->executor.commands_processed,
+    atomic_store_explicit(&worker->housekeeping.commands_seen, worker->executor.commands_processed,
                           memory_order_relaxed);
-    atomic_store_explicit(&worker->changes_seen, worker->executor.changes, memory_order_relaxed);
-    atomic_store_explicit(&worker->read_bytes_seen, worker->read_bytes, memory_order_relaxed);
-    atomic_store_explicit(&worker->written_bytes_seen, worker->written_bytes, memory_order_relaxed);
-    atomic_store_explicit(&worker->ticks_seen, worker->ticks, memory_order_relaxed);
-    atomic_store_explicit(&worker->busy_us_seen, worker->busy_ns / 1000, memory_order_relaxed);
+    atomic_store_explicit(&worker->housekeeping.changes_seen, worker->executor.changes,
+                          memory_order_relaxed);
+    atomic_store_explicit(&worker->housekeeping.read_bytes_seen, worker->traffic.read_bytes,
+                          memory_order_relaxed);
+    atomic_store_explicit(&worker->housekeeping.written_bytes_seen, worker->traffic.written_bytes,
+                          memory_order_relaxed);
+    atomic_store_explicit(&worker->housekeeping.ticks_seen, worker->tick.count,
+                          memory_order_relaxed);
+    atomic_store_explicit(&worker->housekeeping.busy_us_seen, worker->tick.busy_ns / 1000,
+                          memory_order_relaxed);
 }
 
 /* Whether the next tick is to go on with the store's housekeeping at once. */
 static bool has_chores(const struct worker *worker) {
-    return !list_is_empty(&worker_store(worker)->graveyard) || worker->evicts_on ||
+    return !list_is_empty(&worker_store(worker)->graveyard) || worker->removal.evicts_on ||
            serving_is_due(worker) || cutting_has_work(worker) || loading_has_work(worker) ||
            digesting_has_work(worker);
 }
@@ -155,7 +173,7 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
     }
     removal_rebase_step(worker);
     if (UNLIKELY(node_compresses(worker->node)) &&
-        (is_urgent || worker->ticks % COMPRESSING_TICKS == 0)) {
+        (is_urgent || worker->tick.count % COMPRESSING_TICKS == 0)) {
         compressing_step(worker);
     }
     if (UNLIKELY(node_cold(worker->node) != NULL)) {
@@ -181,7 +199,7 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
     if (!digesting_step(worker)) {
         cutting_step(worker);
     }
-    if (worker->cron_is_due) {
+    if (worker->housekeeping.is_due) {
         store_trim_databases(worker_store(worker));
         removal_publish(worker);
         if (worker->node->cluster != NULL) {
@@ -197,16 +215,15 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
 void housekeeping_tick(struct worker *worker) {
     shared_pushes_settle(worker);
     worker_publish_memory(worker);
-    if (!worker->cron_is_due) {
+    if (!worker->housekeeping.is_due) {
         if (UNLIKELY(client_eviction_is_due(worker))) {
             client_eviction_step(worker);
             overflow_review(worker, true);
         }
         return;
     }
-    worker->cron_is_due = false;
-    worker->cron_runs++;
-    worker->steady_ms = clock_monotonic_us() / 1000;
+    housekeeping_begin_period(worker);
+    worker->housekeeping.runs++;
     worker_run_remote(worker, REMOTE_CRON);
     sweep(worker);
     if (worker->listeners != NULL) {

@@ -134,12 +134,9 @@ static struct adoption *admit(const struct listener *listener, int fd) {
 
 /* Sends a connection to its home. Any thread. */
 static void send_home(struct adoption *adoption, struct transport *transport) {
-    struct worker *target = adoption->target;
     adoption->post.run = adopt;
     adoption->transport = transport_take(transport);
-    if (mailbox_push(&target->newcomers, &adoption->post.mail)) {
-        loop_wake(target->loop);
-    }
+    worker_post_newcomer(adoption->target, &adoption->post);
 }
 
 /* Lets a new client without TLS in, or refuses it. */

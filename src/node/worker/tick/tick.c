@@ -23,12 +23,15 @@
 #include "node/worker/running/serving.h"
 #include "node/worker/running/stop_runner.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/slots/removal.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/state/deadlines.h"
 #include "node/worker/state/overload.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/queues.h"
 #include "node/worker/state/worker.h"
+#include "node/worker/store/notes.h"
 #include "node/worker/tick/connection_life.h"
 #include "node/worker/tick/housekeeping.h"
 #include "node/worker/tracking/freshness.h"
@@ -38,9 +41,10 @@
 
 /* Whether any connection waits for the read, run or write stage. */
 static inline bool has_ready_connections(const struct worker *worker) {
-    return !list_is_empty(&worker->runnable) || !list_is_empty(&worker->writable) ||
-           !list_is_empty(&worker->readable) || !list_is_empty(&worker->run_backlog) ||
-           !list_is_empty(&worker->read_backlog);
+    return !list_is_empty(&worker->queues.runnable) || !list_is_empty(&worker->writable) ||
+           !list_is_empty(&worker->queues.readable) ||
+           !list_is_empty(&worker->queues.run_backlog) ||
+           !list_is_empty(&worker->queues.read_backlog);
 }
 
 /* Reports the tick's cost and its remaining work to the schedule, and sizes the next tick. */
@@ -55,15 +59,15 @@ static void schedule_stage(struct worker *worker) {
         .cost_us = work->requests + work->command_us +
                    (work->read_bytes + work->written_bytes) / SCHEDULE_BYTES_PER_US,
         .has_work_left = has_work_left,
-        .has_backlog = {[SCHEDULE_READ] = !list_is_empty(&worker->read_backlog),
-                        [SCHEDULE_RUN] = !list_is_empty(&worker->run_backlog),
-                        [SCHEDULE_WRITE] = worker->has_write_backlog},
+        .has_backlog = {[SCHEDULE_READ] = !list_is_empty(&worker->queues.read_backlog),
+                        [SCHEDULE_RUN] = !list_is_empty(&worker->queues.run_backlog),
+                        [SCHEDULE_WRITE] = worker->tick.has_write_backlog},
     };
-    worker->has_write_backlog = false;
+    worker->tick.has_write_backlog = false;
     schedule_end_tick(&worker->schedule, &tick);
     overload_note_delay(worker, worker->schedule.contended_ms);
     overload_note_backlog(worker, worker->schedule.contended_ms);
-    worker->tick_requests_max = has_work_left && overload_is_severe(worker->node, worker->now_ms)
+    worker->tick.requests_max = has_work_left && overload_is_severe(worker->node, worker->now_ms)
                                     ? OVERLOAD_TICK_REQUESTS_MAX
                                     : TICK_REQUESTS_MAX;
 }
@@ -73,8 +77,9 @@ static void schedule_stage(struct worker *worker) {
 /* Whether the rest of a large argument would take half of a tick's input. The connection then
  * counts as heavy for this read, whatever its account says. */
 static bool expects_long_read(const struct connection *connection) {
-    return UNLIKELY(connection->large != NULL) &&
-           connection->large_length - connection->large->length >= TICK_READ_BYTES_MAX / 2;
+    return UNLIKELY(connection->input.large != NULL) &&
+           connection->input.large_length - connection->input.large->length >=
+               TICK_READ_BYTES_MAX / 2;
 }
 
 /* Reads from the light connections and then from the heavy ones, up to the tick's limits. The
@@ -86,31 +91,32 @@ __attribute__((always_inline)) static inline void read_stage(struct worker *work
                                    (queue = queues_choose(worker, SCHEDULE_READ)) != NULL;) {
         struct connection *connection = connection_at(queue->next);
         if ((queues_classify(worker, connection) || expects_long_read(connection)) &&
-            queue == &worker->readable) {
+            queue == &worker->queues.readable) {
             connection_transition(connection, CONNECTION_READABLE, CONNECTION_READABLE,
-                                  &worker->read_backlog);
+                                  &worker->queues.read_backlog);
             continue;
         }
-        connection->told = 0;
+        connection_end_readable(connection);
         if (!connection->closes) {
             worker->work.reads++;
             connection_read(connection);
         }
         if ((connection->flags & CONNECTION_INPUT_LEFT) != 0 && !connection->closes) {
             connection_transition(connection, CONNECTION_READABLE, CONNECTION_RUNNABLE,
-                                  &worker->runnable);
+                                  &worker->queues.runnable);
         } else {
             connection_transition(connection, CONNECTION_READABLE, CONNECTION_IDLE, NULL);
             connection_resume_reading(connection); /* Its turn may have been long in coming. */
         }
     }
-    worker->bytes_wait = !list_is_empty(&worker->readable) && work->reads < TICK_READS_MAX;
+    worker->tick.bytes_wait =
+        !list_is_empty(&worker->queues.readable) && work->reads < TICK_READS_MAX;
 }
 
 /* Runs the messages that other threads have queued for this worker's store, and on a replica
  * applies the writes received from the primary. */
 static void store_stage(struct worker *worker, bool is_urgent) {
-    bool looks_again = atomic_load_explicit(&worker->has_passed_over, memory_order_relaxed);
+    bool looks_again = atomic_load_explicit(&worker->serving.has_passed_over, memory_order_relaxed);
     if (LIKELY(!is_urgent && !looks_again) || !locks_take_own(worker, is_urgent)) {
         return;
     }
@@ -133,6 +139,17 @@ static void pause_stage(struct worker *worker) {
     }
 }
 
+/* Lets the replies and blocked commands go on whose wait is over. */
+static inline void open_gates(struct worker *worker) {
+    if (!list_is_empty(&worker->gate.gated) || !list_is_empty(&worker->quorum_gates) ||
+        !list_is_empty(&worker->queues.awaiting)) {
+        progress_begin_tick(worker);
+    }
+    gate_open_step(worker);
+    quorum_gate_open_step(worker);
+    blocking_step(worker);
+}
+
 /* Reads the state of the node, and lets the replies and requests go on whose wait is over. */
 static void release_stage(struct worker *worker) {
     struct node *node = worker->node;
@@ -147,17 +164,15 @@ static void release_stage(struct worker *worker) {
     bool is_full = state->log != NULL && oplog_is_full(state->log);
     worker->log_has_failed =
         state->log != NULL && state->log_gates && (is_full || oplog_error(state->log) != 0);
-    worker->may_hold = worker_has_cut(worker) || is_full || worker->overflows ||
+    worker->may_hold = worker_has_cut(worker) || is_full || worker->overflow.is_on ||
                        serving_is_due(worker) ||
-                       atomic_load_explicit(&worker->awaits_chunk, memory_order_relaxed);
+                       atomic_load_explicit(&worker->cutting.awaits_chunk, memory_order_relaxed);
     refusal_refresh(worker);
-    gate_open_step(worker);
-    quorum_gate_open_step(worker);
-    blocking_step(worker);
+    open_gates(worker);
     if (UNLIKELY(worker->parking.occupied != 0)) {
         holds_step(worker);
     }
-    if (UNLIKELY(worker->appended >= worker->pacing.check_position)) {
+    if (UNLIKELY(worker->gate.appended >= worker->pacing.check_position)) {
         worker->may_hold |= write_pacing_begin_tick(worker);
     }
 }
@@ -186,13 +201,13 @@ __attribute__((always_inline)) static inline void write_queue(struct worker *wor
             if (connection->closes) {
                 continue;
             }
-            if (connection->is_writable) {
+            if (connection->watch.is_writable) {
                 parking_wake_connection(connection, HOLD_BIT(HOLD_OUTPUT));
             }
         }
-        if (LIKELY(connection->sent_bytes == 0 &&
+        if (LIKELY(connection->output.sent_bytes == 0 &&
                    connection_output_bytes(connection) <= CONNECTION_WRITE_BYTES_MAX)) {
-            worker->urgent_tick = worker->ticks;
+            worker->tick.last_urgent = worker->tick.count;
         }
         if (worker_has_no_writes_left(worker) && !overflow_hurries(connection)) {
             list_insert_before(last_skipped->next, link);
@@ -210,7 +225,7 @@ __attribute__((always_inline)) static inline void write_queue(struct worker *wor
  * system call. The wait ends with the input that has already been read, or after slow commands. */
 static bool awaits_next_turn(const struct connection *connection) {
     return connection_state(connection) == CONNECTION_RUNNABLE && connection->face != FACE_TUNNEL &&
-           (connection->flags & CONNECTION_QUORUM) == 0 && connection->passed_bytes == 0 &&
+           (connection->flags & CONNECTION_QUORUM) == 0 && connection->output.passed_bytes == 0 &&
            connection_output_bytes(connection) < SCHEDULE_BYTES_PER_US &&
            connection->home->work.command_us < TICK_COMMANDS_US;
 }
@@ -233,7 +248,7 @@ __attribute__((noinline)) static void write_by_class(struct worker *worker) {
             list_push_back(is_heavy ? &backlog : &light, link);
         }
     }
-    worker->has_write_backlog = !list_is_empty(&backlog);
+    worker->tick.has_write_backlog = !list_is_empty(&backlog);
     if (!schedule_backlog_is_due(schedule, SCHEDULE_WRITE)) {
         write_queue(worker, &light);
     }
@@ -273,9 +288,7 @@ void worker_serve_busy(struct worker *worker) {
     if (worker->is_paused) {
         pause_stage(worker);
     }
-    gate_open_step(worker);
-    quorum_gate_open_step(worker);
-    blocking_step(worker);
+    open_gates(worker);
     mail_receive_travellers(worker);
     worker_run_remote(worker, REMOTE_RECEIVE);
     read_stage(worker);
@@ -290,24 +303,24 @@ void worker_serve_busy(struct worker *worker) {
 /* Whether anything waits for a condition that the beginning of a tick checks. */
 static bool has_waits(const struct worker *worker) {
     return worker->is_paused || worker->forwarding != NULL || worker->parking.occupied != 0 ||
-           !list_is_empty(&worker->lookers) || !list_is_empty(&worker->gated) ||
-           !list_is_empty(&worker->quorum_gates) || atomic_load(&worker->has_passed_over);
+           !list_is_empty(&worker->queues.lookers) || !list_is_empty(&worker->queues.awaiting) ||
+           !list_is_empty(&worker->gate.gated) || !list_is_empty(&worker->quorum_gates) ||
+           atomic_load(&worker->serving.has_passed_over);
 }
 
 /* From here on another worker may answer them: their replies wait for what this tick appended. */
 static void stop_stage(struct worker *worker) {
-    while (!list_is_empty(&worker->stopping)) {
-        struct connection *connection = connection_at(worker->stopping.next);
+    while (!list_is_empty(&worker->queues.stopping)) {
+        struct connection *connection = connection_at(worker->queues.stopping.next);
         gate_carry(worker, connection);
         stop_wait(worker->node, connection);
     }
-    if (UNLIKELY(worker->serving_needs_stop)) {
-        stop_ask(worker->node);
-        loop_wake(worker->loop); /* Requests are held for it. */
-        worker->serving_needs_stop = false;
+    if (UNLIKELY(worker->serving.needs_stop)) {
+        serving_ask_stop(worker);
     }
     /* A stop can change the topology, the role or a pause after this tick has checked its waits. */
     if (stop_serve(worker) && has_waits(worker)) {
+        progress_note_change(worker);
         loop_wake(worker->loop);
     }
 }
@@ -316,9 +329,9 @@ static void stop_stage(struct worker *worker) {
 
 /* Whether the next tick must begin without waiting for an event. */
 static bool has_work(const struct worker *worker) {
-    return has_ready_connections(worker) || !list_is_empty(&worker->served) ||
-           worker->has_leaving || worker->gated_may_go || worker->evicts_on ||
-           worker->serving_needs_stop ||
+    return has_ready_connections(worker) || !list_is_empty(&worker->serving.served) ||
+           worker->has_leaving || worker->gate.may_go || worker->removal.evicts_on ||
+           worker->serving.needs_stop ||
            atomic_load_explicit(&worker->has_chores, memory_order_relaxed);
 }
 
@@ -331,7 +344,7 @@ static inline void raise_maximum(uint64_t *maximum, uint64_t value) {
 /* Adds the tick's work to the statistics, and resets it. */
 static void note_work(struct worker *worker) {
     const struct tick_work *work = &worker->work;
-    struct tick_work *max = &worker->work_max;
+    struct tick_work *max = &worker->tick.work_max;
     raise_maximum(&max->requests, work->requests);
     raise_maximum(&max->reads, work->reads);
     raise_maximum(&max->read_bytes, work->read_bytes);
@@ -345,19 +358,30 @@ static void note_work(struct worker *worker) {
         raise_maximum(&max->cut_bytes, work->cut_bytes);
         raise_maximum(&max->evictions, work->evictions);
     }
-    worker->read_bytes += work->read_bytes;
-    worker->written_bytes += work->written_bytes;
+    worker->tick.expire_us += work->expire_us;
+    worker->traffic.read_bytes += work->read_bytes;
+    worker->traffic.written_bytes += work->written_bytes;
     worker->work = (struct tick_work){0};
+}
+
+void worker_reset_tick_statistics(struct worker *worker) {
+    worker->tick.work_max = (struct tick_work){0};
+    worker->tick.cpu_ns = (struct histogram){0};
+    worker->tick.count = 0;
+    worker->tick.last_urgent = 0;
+    worker->tick.busy_ns = 0;
+    worker->tick.expire_us = 0;
+    worker->traffic = (struct worker_traffic){0};
 }
 
 /* Polls the loop. A few polls are skipped while light connections wait to be read, because a new
  * arrival would come after them anyway. */
 static void poll_stage(struct worker *worker) {
-    if (worker->bytes_wait && worker->unpolled_ticks < TICK_UNPOLLED_MAX) {
-        worker->unpolled_ticks++;
+    if (worker->tick.bytes_wait && worker->tick.unpolled_count < TICK_UNPOLLED_MAX) {
+        worker->tick.unpolled_count++;
         return;
     }
-    worker->unpolled_ticks = 0;
+    worker->tick.unpolled_count = 0;
     loop_run(worker->loop, has_work(worker) ? 0 : LOOP_WAIT_FOREVER);
 }
 
@@ -365,13 +389,13 @@ static void poll_stage(struct worker *worker) {
 static bool take_chores(struct worker *worker) {
     bool has_chores = atomic_load_explicit(&worker->has_chores, memory_order_relaxed) &&
                       atomic_exchange(&worker->has_chores, false);
-    return has_chores || worker->cron_is_due;
+    return has_chores || worker->housekeeping.is_due;
 }
 
 void worker_tick(struct worker *worker) {
     poll_stage(worker);
-    worker->evicts_on = false;
-    bool is_sampled = worker->ticks++ % TICK_SAMPLE == 0;
+    removal_begin_tick(worker);
+    bool is_sampled = worker->tick.count++ % TICK_SAMPLE == 0;
     /* A sample misses most of the rare long ticks, which the latency monitor is there to find. */
     bool is_timed = is_sampled || worker->node->options->latency_monitor_threshold > 0;
     int64_t cpu_ns = is_timed ? clock_thread_cpu_ns() : 0;
@@ -412,12 +436,12 @@ void worker_tick(struct worker *worker) {
     if (UNLIKELY(worker->fetching != NULL)) {
         fetching_settle(worker);
     }
-    if (UNLIKELY(!list_is_empty(&worker->served))) {
+    if (UNLIKELY(!list_is_empty(&worker->serving.served))) {
         serving_send(worker);
     }
     tracking_deliver(worker);
     if (is_urgent || worker->work.read_bytes >= INPUT_BYTES) {
-        worker->urgent_tick = worker->ticks;
+        worker->tick.last_urgent = worker->tick.count;
     }
     send_stage(worker);
     mail_send_stage(worker);
@@ -431,7 +455,7 @@ void worker_tick(struct worker *worker) {
     if (UNLIKELY(!list_is_empty(&worker->closing))) {
         worker_free_closed(worker); /* Housekeeping closes idle and evicted clients. */
     }
-    if (UNLIKELY(atomic_load_explicit(&worker->has_passed_over, memory_order_relaxed))) {
+    if (UNLIKELY(atomic_load_explicit(&worker->serving.has_passed_over, memory_order_relaxed))) {
         deadlines_add(worker, deadline_us_in(SERVING_RETRY_MS));
     }
     gate_append(worker);
@@ -440,7 +464,7 @@ void worker_tick(struct worker *worker) {
         pause_stage(worker); /* The pause may have begun in this tick. */
     }
     if (UNLIKELY(deadlines_end_tick(worker))) {
-        deadlines_add(worker, worker->gated_due_us);
+        deadlines_add(worker, worker->gate.due_us);
         deadlines_add(worker, quorum_gate_next_due_us(worker));
     }
     if (UNLIKELY(worker->cold_reads != NULL)) {
@@ -452,19 +476,14 @@ void worker_tick(struct worker *worker) {
     }
     if (is_timed) {
         uint64_t took_ns = (uint64_t)(clock_thread_cpu_ns() - cpu_ns);
-        histogram_add(&worker->tick_cpu_ns, took_ns, 1);
-        worker->busy_ns += is_sampled ? took_ns * TICK_SAMPLE : 0;
+        histogram_add(&worker->tick.cpu_ns, took_ns, 1);
+        worker->tick.busy_ns += is_sampled ? took_ns * TICK_SAMPLE : 0;
     }
     schedule_stage(worker);
     note_work(worker);
 }
 
 /* ---- the thread ---- */
-
-static void cron_is_due(void *context) {
-    struct worker *worker = context;
-    worker->cron_is_due = true;
-}
 
 /* Runs ticks until the worker is told to stop. */
 static void thread_main(void *context) {
@@ -473,8 +492,8 @@ static void thread_main(void *context) {
     struct crash_context running;
     crash_context_enter(&running, crash_details_worker, worker);
     stop_enter(worker);
-    housekeeping_start(worker);
-    while (!worker->is_stopping) {
+    worker_find_thread_memory(worker);
+    while (!worker->tick.is_stopping) {
         worker_tick(worker);
     }
     gate_append(worker);
@@ -487,12 +506,10 @@ int worker_start(struct worker *worker) {
     if (atomic_fetch_add(&node->stop.started_workers, 1) == 0) {
         node->constants_checksum = node_constants_checksum(node);
     }
-    worker->clock_check =
-        (struct clock_check){.wall_ms = clock_wall_ms(), .boot_ms = clock_boot_ms()};
-    loop_timer_start(worker->loop, &worker->cron, HOUSEKEEPING_PERIOD_MS, housekeeping_period_ms(),
-                     cron_is_due, worker);
-    worker->thread.number = worker->index;
-    int error = thread_start(&worker->thread, THREAD_WORKER, thread_main, worker);
+    notes_start_clock(worker);
+    housekeeping_start(worker);
+    worker->tick.thread.number = worker->index;
+    int error = thread_start(&worker->tick.thread, THREAD_WORKER, thread_main, worker);
     if (error != 0) {
         atomic_fetch_sub(&node->stop.started_workers, 1);
     }
@@ -500,7 +517,7 @@ int worker_start(struct worker *worker) {
 }
 
 static void stop_running(struct worker *worker, struct post *post) {
-    worker->is_stopping = true;
+    worker->tick.is_stopping = true;
     memory_free(post);
 }
 
@@ -508,6 +525,6 @@ void worker_join(struct worker *worker) {
     struct post *post = memory_alloc_zeroed(sizeof(*post));
     post->run = stop_running;
     worker_post(worker, post);
-    thread_join(&worker->thread);
+    thread_join(&worker->tick.thread);
     atomic_fetch_sub(&worker->node->stop.started_workers, 1);
 }

@@ -23,4 +23,7 @@ void worker_tick(struct worker *worker);
  * stands still: busy.h. */
 void worker_serve_busy(struct worker *worker);
 
+/* For CONFIG RESETSTAT. Under a stop. */
+void worker_reset_tick_statistics(struct worker *worker);
+
 #endif

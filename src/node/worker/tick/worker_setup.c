@@ -66,7 +66,7 @@ struct worker *worker_new(struct node *node, uint32_t index) {
     memset(worker, 0, sizeof(*worker));
     worker->node = node;
     worker->index = index;
-    worker->tick_requests_max = TICK_REQUESTS_MAX;
+    worker->tick.requests_max = TICK_REQUESTS_MAX;
     worker->private_store = node->keyspace->stores[index];
     worker_store(worker)->background = node->background;
     worker_store(worker)->watches.alarm = &worker->may_hold;
@@ -75,13 +75,13 @@ struct worker *worker_new(struct node *node, uint32_t index) {
         memory_free(worker);
         return NULL;
     }
-    worker->memory_ceiling = UINT64_MAX;
+    worker->removal.memory_ceiling = UINT64_MAX;
     worker->locks.usable = node->worker_count == 1;
     atomic_init(&worker->has_chores, true);
-    mailbox_init(&worker->mailbox);
-    mailbox_init(&worker->store_posts);
-    mailbox_init(&worker->travellers);
-    mailbox_init(&worker->newcomers);
+    mailbox_init(&worker->mail.posts);
+    mailbox_init(&worker->mail.store_posts);
+    mailbox_init(&worker->mail.travellers);
+    mailbox_init(&worker->mail.newcomers);
     uint64_t seed = 0;
     random_seed_bytes(&seed, sizeof(seed));
     random_seed(&worker->random, seed);
@@ -95,28 +95,29 @@ struct worker *worker_new(struct node *node, uint32_t index) {
         .level_context = node,
     };
     list_init(&worker->connections);
-    list_init(&worker->readable);
-    list_init(&worker->runnable);
-    list_init(&worker->read_backlog);
-    list_init(&worker->run_backlog);
-    list_init(&worker->suspended);
-    list_init(&worker->blocked);
-    list_init(&worker->lookers);
-    list_init(&worker->overdue);
-    list_init(&worker->served);
+    list_init(&worker->queues.readable);
+    list_init(&worker->queues.runnable);
+    list_init(&worker->queues.read_backlog);
+    list_init(&worker->queues.run_backlog);
+    list_init(&worker->queues.suspended);
+    list_init(&worker->queues.blocked);
+    list_init(&worker->queues.lookers);
+    list_init(&worker->queues.awaiting);
+    list_init(&worker->queues.overdue);
+    list_init(&worker->serving.served);
     list_init(&worker->quorum_gates);
-    list_init(&worker->stopping);
+    list_init(&worker->queues.stopping);
     list_init(&worker->writable);
     list_init(&worker->put_aside);
-    list_init(&worker->group);
-    list_init(&worker->gated);
-    worker->gated_due_us = DEADLINE_NEVER;
+    list_init(&worker->queues.group);
+    list_init(&worker->gate.gated);
+    worker->gate.due_us = DEADLINE_NEVER;
     parking_init(&worker->parking);
     list_init(&worker->closing);
     list_init(&worker->monitors);
-    list_init(&worker->spare_lists);
+    list_init(&worker->spares.lists);
     for (uint32_t i = 0; i < KEYSPACE_STORES_MAX; i++) {
-        list_init(&worker->leaving[i]);
+        list_init(&worker->queues.leaving[i]);
     }
     worker->pubsub = pubsub_new(worker);
     worker->notices = notices_new();
@@ -134,20 +135,21 @@ static void drop_queue(struct list *queue) {
 
 /* Connections of any home leave the places where they wait to run here. */
 static void drop_travellers(struct worker *worker) {
-    mailbox_take_all(&worker->travellers);
+    mailbox_take_all(&worker->mail.travellers);
     fetching_end(worker);
-    drop_queue(&worker->readable);
-    drop_queue(&worker->runnable);
-    drop_queue(&worker->read_backlog);
-    drop_queue(&worker->run_backlog);
+    drop_queue(&worker->queues.readable);
+    drop_queue(&worker->queues.runnable);
+    drop_queue(&worker->queues.read_backlog);
+    drop_queue(&worker->queues.run_backlog);
     parking_end(worker);
-    drop_queue(&worker->suspended);
-    drop_queue(&worker->blocked);
-    drop_queue(&worker->lookers);
-    drop_queue(&worker->overdue);
-    drop_queue(&worker->stopping);
+    drop_queue(&worker->queues.suspended);
+    drop_queue(&worker->queues.blocked);
+    drop_queue(&worker->queues.lookers);
+    drop_queue(&worker->queues.awaiting);
+    drop_queue(&worker->queues.overdue);
+    drop_queue(&worker->queues.stopping);
     for (uint32_t i = 0; i < KEYSPACE_STORES_MAX; i++) {
-        drop_queue(&worker->leaving[i]);
+        drop_queue(&worker->queues.leaving[i]);
     }
 }
 
@@ -180,26 +182,26 @@ void worker_free(struct worker *worker) {
     cold_reads_free(worker);
     trackers_free(worker->node);
     worker->node->workers[worker->index] = NULL;
-    loop_timer_stop(worker->loop, &worker->cron);
-    loop_timer_stop(worker->loop, &worker->removal_timer);
+    loop_timer_stop(worker->loop, &worker->housekeeping.cron);
+    loop_timer_stop(worker->loop, &worker->removal.timer);
     loop_timer_stop(worker->loop, &worker->cold_timer);
-    loop_timer_stop(worker->loop, &worker->compaction_timer);
-    loop_timer_stop(worker->loop, &worker->slow_timer);
-    loop_timer_stop(worker->loop, &worker->deadline_timer);
+    loop_timer_stop(worker->loop, &worker->compacting.timer);
+    loop_timer_stop(worker->loop, &worker->slow_window.timer);
+    loop_timer_stop(worker->loop, &worker->deadlines.timer);
     pubsub_free(worker->pubsub);
     notices_free(worker->notices);
     shared_pushes_leave(worker);
-    while (worker->spare_inputs_count > 0) {
-        memory_free(worker->spare_inputs[--worker->spare_inputs_count]);
+    while (worker->spares.inputs_count > 0) {
+        memory_free(worker->spares.inputs[--worker->spares.inputs_count]);
     }
-    for (struct list *link; (link = list_pop_front(&worker->spare_lists)) != NULL;) {
+    for (struct list *link; (link = list_pop_front(&worker->spares.lists)) != NULL;) {
         request_list_free(LIST_ENTRY(link, struct request_list, link));
     }
     worker_store(worker)->background = NULL;
     worker_store(worker)->watches.alarm = NULL;
     executor_free(&worker->executor);
     oplog_batch_free(&worker->batch);
-    key_tally_free(&worker->group_keys);
+    key_tally_free(&worker->notes.group_keys);
     buffer_free(&worker->pin_claims.claims);
     loading_forget(worker);
     loop_free(worker->loop);

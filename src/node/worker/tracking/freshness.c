@@ -22,7 +22,8 @@ static bool has_lost_shard(const struct node *node) {
 static bool may_be_outdated(const struct worker *worker) {
     const struct node *node = worker->node;
     const struct cluster *cluster = node->cluster;
-    if (worker->lacks_lease || node_is_cut_off(node) || node_has_flag(node, NODE_IS_INCOMPLETE)) {
+    if (worker->lease.is_lacking || node_is_cut_off(node) ||
+        node_has_flag(node, NODE_IS_INCOMPLETE)) {
         return true;
     }
     if (cluster == NULL || cluster->is_primary) {

@@ -404,7 +404,7 @@ void tracking_step(struct worker *worker, struct store *store) {
     if (!tracked_keys_free_step(store, TICK_TRACKED_KEYS_MAX)) {
         worker_ask_chores(worker);
     }
-    if (worker->cron_is_due) {
+    if (worker->housekeeping.is_due) {
         broadcast_flush(worker); /* It finds out whether any client still has BCAST. */
     }
     store->tracked.is_broadcast = atomic_load(&trackers->broadcast_workers) != 0;

@@ -39,7 +39,7 @@ START_TEST(a_rate_is_the_mean_of_the_last_samples) {
     figures_sample(&samples, fixture.node, now_us);
     for (uint64_t i = 1; i <= 2 * FIGURES_RATE_SAMPLES; i++) {
         now_us += PERIOD_US;
-        atomic_store(&fixture.worker->commands_seen, 50 * i);
+        atomic_store(&fixture.worker->housekeeping.commands_seen, 50 * i);
         figures_sample(&samples, fixture.node, now_us);
     }
     ck_assert_uint_eq(figures_rate(&samples.commands), 500);
@@ -56,11 +56,11 @@ START_TEST(a_counter_that_was_reset_gives_no_rate) {
     struct fixture fixture = make();
     struct figures_samples samples = {.last_us = 0};
     figures_sample(&samples, fixture.node, 1);
-    atomic_store(&fixture.worker->commands_seen, 1600);
+    atomic_store(&fixture.worker->housekeeping.commands_seen, 1600);
     figures_sample(&samples, fixture.node, 1 + PERIOD_US);
     uint64_t before = figures_rate(&samples.commands);
     ck_assert_uint_eq(before, 1000);
-    atomic_store(&fixture.worker->commands_seen, 3);
+    atomic_store(&fixture.worker->housekeeping.commands_seen, 3);
     figures_sample(&samples, fixture.node, 1 + 2 * PERIOD_US);
     ck_assert_uint_eq(figures_rate(&samples.commands), before);
     drop(&fixture);

@@ -72,8 +72,8 @@ START_TEST(wait_requests_a_wake_up_in_the_tick_in_which_it_blocks) {
     peer_say(&peer, "WAIT 1 0\r\n");
     workers_tick(logged.workers, 0);
     expect_blocked(&logged, 1, 0);
-    ck_assert(atomic_load(&workers_at(logged.workers, 0)->awaits_quorum));
-    ck_assert(atomic_load(&workers_at(logged.workers, 0)->awaits_log));
+    ck_assert(atomic_load(&workers_at(logged.workers, 0)->progress.awaits_quorum));
+    ck_assert(atomic_load(&workers_at(logged.workers, 0)->progress.awaits_log));
     report(&logged, 0, UINT64_MAX, 0);
     settle(&logged);
     peer_expect(&peer, ":1\r\n");

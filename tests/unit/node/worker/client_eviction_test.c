@@ -168,7 +168,7 @@ START_TEST(without_a_limit_nothing_is_measured) {
     workers_settle(workers);
     workers->options.maxmemory_clients = 0;
     client_eviction_step(workers_at(workers, 0));
-    ck_assert_uint_eq(atomic_load(&workers_at(workers, 0)->connections_bytes), 0);
+    ck_assert_uint_eq(atomic_load(&workers_at(workers, 0)->client_eviction.connections_bytes), 0);
     /* A part of maxmemory, of which there is none. */
     workers->options.maxmemory_clients = -50;
     ck_assert_uint_eq(client_memory_limit(&workers->node), 0);

@@ -147,7 +147,7 @@ static struct worker *outlast(uint64_t until_ms) {
     struct worker *worker = workers->node.workers[0];
     atomic_store(&cluster.lease_until_ms, until_ms);
     cluster_read_lease(worker);
-    while ((uint64_t)clock_boot_ms() < worker->lease.until_ms) {
+    while ((uint64_t)clock_boot_ms() < worker->lease.begun.until_ms) {
     }
     return worker;
 }
@@ -160,7 +160,7 @@ START_TEST(what_is_answered_under_a_lease_that_was_renewed_may_leave) {
     struct worker *worker = outlast(soon_ms());
     atomic_store(&cluster.lease_until_ms, UINT64_MAX);
     cluster_check_lease(worker);
-    ck_assert(worker->lease_holds);
+    ck_assert(worker->lease.holds);
     end();
 }
 END_TEST
@@ -168,7 +168,7 @@ END_TEST
 START_TEST(what_outlasts_its_lease_does_not_leave) {
     struct worker *worker = outlast(soon_ms());
     cluster_check_lease(worker);
-    ck_assert(!worker->lease_holds);
+    ck_assert(!worker->lease.holds);
     end();
 }
 END_TEST
@@ -178,7 +178,7 @@ START_TEST(a_lease_that_was_given_up_and_regained_proves_nothing_for_what_ran_be
     atomic_fetch_add(&cluster.lease_number, 1);
     atomic_store(&cluster.lease_until_ms, UINT64_MAX);
     cluster_check_lease(worker);
-    ck_assert(!worker->lease_holds);
+    ck_assert(!worker->lease.holds);
     end();
 }
 END_TEST
@@ -186,10 +186,10 @@ END_TEST
 START_TEST(a_lease_without_end_may_end_while_a_tick_runs) {
     struct worker *worker = outlast(UINT64_MAX);
     cluster_check_lease(worker);
-    ck_assert(worker->lease_holds);
+    ck_assert(worker->lease.holds);
     atomic_store(&cluster.lease_until_ms, 0);
     cluster_check_lease(worker);
-    ck_assert(!worker->lease_holds);
+    ck_assert(!worker->lease.holds);
     end();
 }
 END_TEST
@@ -206,7 +206,7 @@ START_TEST(replies_that_await_the_next_turn_need_only_the_lease_of_their_own_tic
     peer.connection->account.used_us = UINT32_MAX / 2;
     workers_tick(workers, 0);
     ck_assert_uint_gt(peer.connection->commands, 0);
-    ck_assert_uint_eq(peer.connection->written_bytes, 0);
+    ck_assert_uint_eq(peer.connection->output.written_bytes, 0);
     atomic_store(&cluster.lease_until_ms, 0);
     workers_settle(workers);
     char reply[sizeof("$-1\r\n")] = "";
@@ -297,7 +297,7 @@ START_TEST(a_blocked_command_that_is_due_during_a_hand_over_is_sent_on_too) {
     struct peer taker = peer_saying(0, "TAKE {a} 0\r\n");
     atomic_store(&cluster.refuses_from_ms, UINT64_MAX);
     atomic_store(&cluster.lease_until_ms, 0);
-    connection_move(taker.connection, CONNECTION_OVERDUE, &workers_at(workers, 0)->overdue);
+    connection_move(taker.connection, CONNECTION_OVERDUE, &workers_at(workers, 0)->queues.overdue);
     workers_tick(workers, 0);
     show_successor('a');
     peer_expect(&taker, MOVED_TO_C);

@@ -72,9 +72,10 @@ START_TEST(a_client_that_is_closed_while_it_waits_leaves_its_queue) {
         enum connection_state state;
         const struct list *queue;
     } waits[] = {
-        {"TAKE queue 0\r\n", CONNECTION_BLOCKED, &worker->blocked},
-        {"WAIT 1 0\r\n", CONNECTION_POLLING, &worker->lookers},
-        {"CLIENT PAUSE 1000000 WRITE\r\nSET a 1\r\n", CONNECTION_SUSPENDED, &worker->suspended},
+        {"TAKE queue 0\r\n", CONNECTION_BLOCKED, &worker->queues.blocked},
+        {"WAIT 1 0\r\n", CONNECTION_POLLING, &worker->queues.lookers},
+        {"CLIENT PAUSE 1000000 WRITE\r\nSET a 1\r\n", CONNECTION_SUSPENDED,
+         &worker->queues.suspended},
     };
     for (size_t i = 0; i < UNIT_COUNT(waits); i++) {
         const struct peer peer = peer_new(workers, 0);
@@ -113,12 +114,12 @@ START_TEST(a_timeout_behind_a_gated_reply_does_not_let_more_input_in) {
     const struct peer peer = peer_new(logged.workers, 0);
     peer_say(&peer, "SET a 1\r\nTAKE queue 0\r\nECHO pending\r\n");
     workers_settle(logged.workers);
-    connection_move(peer.connection, CONNECTION_OVERDUE, &peer.connection->home->overdue);
+    connection_move(peer.connection, CONNECTION_OVERDUE, &peer.connection->home->queues.overdue);
     workers_settle(logged.workers);
-    const uint64_t read_bytes = peer.connection->read_bytes;
+    const uint64_t read_bytes = peer.connection->input.read_bytes;
     peer_say(&peer, "ECHO later\r\n");
     workers_settle(logged.workers);
-    ck_assert_uint_eq(peer.connection->read_bytes, read_bytes);
+    ck_assert_uint_eq(peer.connection->input.read_bytes, read_bytes);
     ck_assert_int_eq(connection_state(peer.connection), CONNECTION_BLOCKED);
     logged_write(&logged);
     workers_settle(logged.workers);

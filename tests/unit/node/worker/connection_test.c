@@ -119,7 +119,7 @@ START_TEST(the_input_never_takes_more_than_the_query_buffer_limit) {
     workers->options.client_query_buffer_limit = (int64_t)limit;
     peer_say(&peer, "*2000000\r\n$4\r\nMGET\r\n");
     pump_items(workers, &peer, 200000);
-    ck_assert_uint_eq(peer.connection->input_capacity, limit);
+    ck_assert_uint_eq(peer.connection->input.capacity, limit);
     ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_query), 0);
     pump_items(workers, &peer, 100000);
     ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_query), 1);
@@ -135,7 +135,7 @@ static struct peer announce(struct workers *workers, size_t bytes) {
     snprintf(text, sizeof(text), "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%zu\r\nx", bytes);
     peer_say(&peer, text);
     workers_settle(workers);
-    ck_assert_ptr_nonnull(peer.connection->large);
+    ck_assert_ptr_nonnull(peer.connection->input.large);
     return peer;
 }
 
@@ -144,16 +144,16 @@ START_TEST(announcing_large_values_takes_a_bounded_amount_of_memory) {
     struct workers *workers = workers_new(1);
     struct worker *worker = workers_at(workers, 0);
     struct peer first = announce(workers, most);
-    ck_assert_uint_ge(first.connection->large->capacity, most);
+    ck_assert_uint_ge(first.connection->input.large->capacity, most);
     struct peer second = announce(workers, most);
-    ck_assert_uint_ge(second.connection->large->capacity, LARGE_FIRST_BYTES);
-    ck_assert_uint_lt(second.connection->large->capacity, 2 * LARGE_FIRST_BYTES);
-    ck_assert_uint_lt(worker->announced_bytes, most);
+    ck_assert_uint_ge(second.connection->input.large->capacity, LARGE_FIRST_BYTES);
+    ck_assert_uint_lt(second.connection->input.large->capacity, 2 * LARGE_FIRST_BYTES);
+    ck_assert_uint_lt(worker->spares.announced_bytes, most);
     close(first.fd);
     workers_settle(workers);
-    ck_assert_uint_eq(worker->announced_bytes, 0);
+    ck_assert_uint_eq(worker->spares.announced_bytes, 0);
     struct peer third = announce(workers, most);
-    ck_assert_uint_ge(third.connection->large->capacity, most);
+    ck_assert_uint_ge(third.connection->input.large->capacity, most);
     workers_free(workers);
     close(second.fd);
     close(third.fd);
@@ -186,7 +186,7 @@ START_TEST(a_write_gathers_a_bounded_number_of_parts) {
     for (int i = 0; i < BLOCKS; i++) {
         peer_say(&peer, "GET k\r\n");
     }
-    worker->urgent_tick = worker->ticks; /* Ends bulk mode. */
+    worker->tick.last_urgent = worker->tick.count; /* Ends bulk mode. */
     workers_tick(workers, 0);
     /* Text and block in turn: half the parts are blocks, and the bytes would allow for one more. */
     size_t sent = drain(&peer);
@@ -195,10 +195,10 @@ START_TEST(a_write_gathers_a_bounded_number_of_parts) {
     size_t next = drain(&peer);
     ck_assert_uint_lt(next, CONNECTION_WRITE_BYTES_MAX);
     ck_assert_uint_le(next, CONNECTION_WRITE_PARTS_MAX / 2 * BLOCK_REPLY_BYTES);
-    uint64_t writes = worker->writes;
+    uint64_t writes = worker->traffic.writes;
     for (sent += next; sent < BLOCKS * BLOCK_REPLY_BYTES; sent += drain(&peer)) {
         workers_tick(workers, 0);
-        ck_assert_uint_eq(worker->writes, ++writes);
+        ck_assert_uint_eq(worker->traffic.writes, ++writes);
     }
     ck_assert_uint_eq(sent, BLOCKS * BLOCK_REPLY_BYTES);
     workers_free(workers);
@@ -260,7 +260,7 @@ START_TEST(what_was_sent_takes_no_memory_however_far_behind_the_reader_stays) {
     struct workers *workers = workers_new(1);
     struct peer peer = reader_new(workers);
     struct buffer wanted = BUFFER_EMPTY;
-    while (peer.connection->written_bytes < 10 * behind) {
+    while (peer.connection->output.written_bytes < 10 * behind) {
         ask(workers, &peer, &wanted);
         read_up_to(workers, &peer, &wanted, behind);
         ck_assert_uint_le(connection_memory_bytes(peer.connection), behind + behind / 4);

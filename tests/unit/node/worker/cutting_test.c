@@ -94,7 +94,7 @@ START_TEST(no_step_is_taken_while_the_queue_is_full) {
     struct cut_node node;
     begin(&node, "key:");
     settle(&node);
-    ck_assert(node.worker->cut_waits);
+    ck_assert(node.worker->cutting.waits);
     /* The slot that was begun is brought to its end. */
     uint16_t inside;
     ck_assert(!cut_is_inside(worker_store_state(node.worker)->cut, &inside));
@@ -137,7 +137,7 @@ START_TEST(writes_to_a_half_done_slot_wait_when_the_queue_is_over_full) {
     struct cut_node node;
     begin(&node, "{x}");
     settle(&node);
-    ck_assert(node.worker->cut_waits);
+    ck_assert(node.worker->cutting.waits);
     struct peer peer = peer_new(node.logged.workers, 0);
     overfill(&node, &peer);
     ck_assert_uint_eq(atomic_load(&node.cutting->writes_held), 0);
@@ -188,7 +188,7 @@ START_TEST(a_call_over_several_workers_waits_for_room_where_another_one_cuts) {
     struct stop *stop = &node.logged.workers->node.stop;
     node.cutting = cutting_begin(&node.logged.workers->node, false);
     settle(&node);
-    ck_assert(node.worker->cut_waits);
+    ck_assert(node.worker->cutting.waits);
     struct peer writer = peer_new(node.logged.workers, 1);
     char text[64];
     for (int i = 0; queued(&node) < CUTTING_HOLD_BYTES; i++) {
@@ -432,10 +432,10 @@ START_TEST(a_stop_finishes_a_bounded_image_though_the_queue_is_full) {
     struct cutting *cutting = cutting_start(
         &(struct cutting_plan){.node = &node.logged.workers->node, .bytes_max = VALUE_BYTES});
     settle(&node);
-    ck_assert(node.worker->cut_waits);
+    ck_assert(node.worker->cutting.waits);
     while (worker_store_state(node.worker)->cut != NULL) {
         cutting_step_in_stop(node.worker);
-        ck_assert(!node.worker->cut_waits);
+        ck_assert(!node.worker->cutting.waits);
     }
     ck_assert_uint_ge(take_all(&node, cutting), KEYS * VALUE_BYTES);
     cutting_free(cutting);

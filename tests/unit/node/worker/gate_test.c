@@ -47,17 +47,17 @@ START_TEST(what_the_log_lets_go_at_once_is_written_in_bounded_ticks) {
         peer_say(&peers[i], "SET a 1\r\n");
     }
     settle(&logged);
-    uint64_t before = worker->writes;
+    uint64_t before = worker->traffic.writes;
     logged_write(&logged);
     workers_tick(logged.workers, 0);
-    ck_assert_uint_eq(worker->writes - before, TICK_WRITES_MAX);
+    ck_assert_uint_eq(worker->traffic.writes - before, TICK_WRITES_MAX);
     worker_tick(worker); /* Which does not wait: there is work left. */
-    ck_assert_uint_eq(worker->writes - before, MANY);
+    ck_assert_uint_eq(worker->traffic.writes - before, MANY);
     for (int i = 0; i < MANY; i++) {
         peer_expect(&peers[i], "+OK\r\n");
         close(peers[i].fd);
     }
-    ck_assert_uint_eq(worker->work_max.writes, TICK_WRITES_MAX);
+    ck_assert_uint_eq(worker->tick.work_max.writes, TICK_WRITES_MAX);
     logged_free(&logged);
 }
 END_TEST
@@ -87,9 +87,9 @@ START_TEST(a_worker_whose_replies_wait_is_woken_by_the_log) {
     peer_say(&peer, "SET a 1\r\n");
     workers_tick(logged.workers, 0);
     ck_assert(peer.connection->is_gated);
-    ck_assert(atomic_load(&workers_at(logged.workers, 0)->awaits_log));
+    ck_assert(atomic_load(&workers_at(logged.workers, 0)->progress.awaits_log));
     logged_sync(&logged);
-    ck_assert(!atomic_load(&workers_at(logged.workers, 0)->awaits_log));
+    ck_assert(!atomic_load(&workers_at(logged.workers, 0)->progress.awaits_log));
     worker_tick(workers_at(logged.workers, 0));
     peer_expect(&peer, "+OK\r\n");
     logged_free(&logged);
@@ -244,7 +244,7 @@ START_TEST(a_reply_from_another_worker_waits_for_that_workers_append) {
     workers_reserve(logged.workers, 1);
     settle(&logged);
     ck_assert(!peer.connection->is_away);
-    ck_assert_uint_eq(workers_at(logged.workers, 0)->appended, 0);
+    ck_assert_uint_eq(workers_at(logged.workers, 0)->gate.appended, 0);
     peer_expect(&peer, "");
     logged_write(&logged);
     settle(&logged);
@@ -414,7 +414,7 @@ START_TEST(a_full_log_holds_writes_and_lets_reads_go) {
     settle(&logged);
     ck_assert_uint_eq(oplog_end_position(logged.oplog), before);
     ck_assert_uint_eq(writer.connection->commands, 0);
-    ck_assert_uint_eq(workers_at(logged.workers, 0)->writes_held, 2);
+    ck_assert_uint_eq(workers_at(logged.workers, 0)->pacing.writes_held, 2);
     workers_expect_parked(logged.workers, 0, HOLD_LOG_SPACE);
     peer_expect(&reader, "$-1\r\n+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n");
     logged_sync(&logged);
@@ -582,9 +582,9 @@ START_TEST(answers_that_wait_for_room_in_the_socket_stay_when_the_log_fails) {
         buffer_append_string(&wanted, "\r\n");
     }
     settle(&logged);
-    ck_assert(!peer.connection->is_writable);
+    ck_assert(!peer.connection->watch.is_writable);
     ck_assert_uint_gt(connection_output_bytes(peer.connection), VALUE_BYTES * 2);
-    ck_assert_uint_eq(peer.connection->pieces_count, 0);
+    ck_assert_uint_eq(peer.connection->output.pieces_count, 0);
 
     simulated_disk_fail(logged.simulated, 0, UINT64_MAX, ENOSPC);
     peer_say(&peer, "SET b 1\r\n");

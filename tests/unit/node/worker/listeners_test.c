@@ -56,7 +56,7 @@ START_TEST(a_tick_accepts_a_bounded_number_of_connections) {
     connect_clients(&entrance, CLIENTS);
     workers_tick(entrance.workers, 0);
     ck_assert_uint_eq(connected(&entrance), TICK_ACCEPTS_MAX);
-    ck_assert_uint_eq(workers_at(entrance.workers, 0)->work_max.accepts, TICK_ACCEPTS_MAX);
+    ck_assert_uint_eq(workers_at(entrance.workers, 0)->tick.work_max.accepts, TICK_ACCEPTS_MAX);
     workers_tick(entrance.workers, 0);
     ck_assert_uint_eq(connected(&entrance), CLIENTS);
     ck_assert_uint_eq(atomic_load(&entrance.workers->node.counters.connections_received), CLIENTS);
@@ -79,7 +79,7 @@ START_TEST(several_listeners_share_what_a_tick_accepts) {
     connect_clients(&other, EACH);
     workers_tick(one.workers, 0);
     ck_assert_uint_eq(connected(&one), TICK_ACCEPTS_MAX);
-    ck_assert_uint_eq(workers_at(one.workers, 0)->work_max.accepts, TICK_ACCEPTS_MAX);
+    ck_assert_uint_eq(workers_at(one.workers, 0)->tick.work_max.accepts, TICK_ACCEPTS_MAX);
     workers_tick(one.workers, 0);
     ck_assert_uint_eq(connected(&one), 2 * EACH);
     end(&other, EACH);
@@ -161,7 +161,7 @@ START_TEST(without_descriptors_it_pauses_until_the_next_period) {
     set_descriptors_max(before.rlim_cur);
     workers_settle(entrance.workers);
     ck_assert_uint_eq(connected(&entrance), 1);
-    worker->cron_is_due = true;
+    worker->housekeeping.is_due = true;
     workers_settle(entrance.workers);
     ck_assert(!worker->listeners->is_paused);
     ck_assert_uint_eq(connected(&entrance), 3);

@@ -92,7 +92,7 @@ START_TEST(one_notice_may_be_on_its_way_whatever_its_size) {
     pubsub_publish(workers_at(workers, 0), span_of_string(EVENTS), span_of(text, length));
     workers_settle(workers);
     ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 0);
-    ck_assert_uint_gt(chat.connection->written_bytes, 0);
+    ck_assert_uint_gt(chat.connection->output.written_bytes, 0);
     memory_free(text);
     workers_free(workers);
     close(chat.fd);
@@ -107,7 +107,7 @@ START_TEST(a_loss_that_no_notice_follows_is_settled_with_the_period) {
     ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 1);
     struct peer late = listener_new(workers, 1, PUBSUB_CHANNEL, EVENTS);
     collect(workers, NOTICE_MESSAGE, "nobody listens");
-    workers_at(workers, 1)->cron_is_due = true;
+    workers_at(workers, 1)->housekeeping.is_due = true;
     workers_tick(workers, 1);
     ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 2);
     workers_free(workers);

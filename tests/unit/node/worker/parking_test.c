@@ -233,9 +233,9 @@ END_TEST
 static void overflow(void) {
     workers->store_options.maxmemory = 1;
     atomic_store(&node->counters.memory_counted_bytes, 100 * OVERFLOW_ALLOWANCE_BYTES);
-    worker->clients_due_bytes = INT64_MAX / 2; /* No client is evicted. */
-    worker->clients_step_bytes = INT64_MAX / 2;
-    worker->overflows = true;
+    worker->client_eviction.due_bytes = INT64_MAX / 2; /* No client is evicted. */
+    worker->client_eviction.step_bytes = INT64_MAX / 2;
+    worker->overflow.is_on = true;
 }
 
 /* Stores a value that is much larger than a socket's buffer. */
@@ -296,7 +296,7 @@ START_TEST(only_the_first_write_is_retried_while_no_memory_is_freed) {
     workers_settle(workers);
     ck_assert_uint_eq(locks_take(workers_at(workers, 2), 2), 0); /* the store of all victims */
     workers->store_options.maxmemory = 1;
-    worker->memory_ceiling = 1;
+    worker->removal.memory_ceiling = 1;
     const bool publishes = _i == 1;
     if (publishes) {
         overflow();
@@ -407,7 +407,7 @@ START_TEST(a_lost_wake_up_delays_a_request_by_a_second_of_housekeeping) {
     lose_wake_up();
     for (int period = 0; period < 1000 / HOUSEKEEPING_PERIOD_MS; period++) {
         peer_expect(&peers[0], "");
-        worker->cron_is_due = true;
+        worker->housekeeping.is_due = true;
         workers_tick(workers, 0);
     }
     peer_expect(&peers[0], OK);

@@ -101,7 +101,7 @@ START_TEST(a_disconnected_client_does_not_wait_forever) {
     ck_assert_uint_eq(worker->connections_count, 1);
     struct connection *connection = LIST_ENTRY(worker->connections.next, struct connection, link);
     connection->last_active_ms -= DELAY_LINGER_MS;
-    worker->cron_is_due = true;
+    worker->housekeeping.is_due = true;
     settle(&logged);
     ck_assert_uint_eq(worker->connections_count, 0);
     confirm(&logged);
@@ -121,7 +121,7 @@ START_TEST(a_half_close_abandons_a_blocking_command_but_not_earlier_replies) {
         settle(&logged);
         shutdown(peer.fd, SHUT_WR);
         settle(&logged);
-        worker->cron_is_due = true;
+        worker->housekeeping.is_due = true;
         peer_say(&other, "RPUSH list x\r\n");
         settle(&logged);
         confirm(&logged);
@@ -954,7 +954,7 @@ START_TEST(a_slow_reader_gets_in_order_what_has_passed_and_what_was_held) {
         }
     }
     ck_assert(!quorum_gate_is_empty(peer.connection));
-    ck_assert_uint_gt(peer.connection->pieces_count, 0);
+    ck_assert_uint_gt(peer.connection->output.pieces_count, 0);
     confirm(&logged);
     while (wanted.length > 0) {
         peer_take(&peer, &wanted);

@@ -107,7 +107,8 @@ START_TEST(a_taken_request_stops_the_pipeline_and_is_routed_again) {
     run("INCR a\r\n");
     peer_expect(&peer, "");
     above.outcome = REMOTE_DONE;
-    connection_move_all(&above.departing, CONNECTION_RUNNABLE, &peer.connection->home->runnable);
+    connection_move_all(&above.departing, CONNECTION_RUNNABLE,
+                        &peer.connection->home->queues.runnable);
     workers_settle(workers);
     peer_expect(&peer, "$5\r\nabove\r\n:1\r\n:2\r\n");
     ck_assert_uint_eq(above.routed_count, 2);
@@ -180,7 +181,7 @@ START_TEST(a_refused_client_gets_its_error_before_housekeeping_disconnects_it) {
     cluster.connectivity = connectivity_new();
     remote_setup(&workers->node);
     atomic_store(&cluster.connectivity->state, ENTRY_ISOLATED);
-    peer.connection->home->cron_is_due = true;
+    peer.connection->home->housekeeping.is_due = true;
     run("SET b 1\r\n");
     peer_expect(&peer, "-" DISMISSAL_ERROR "\r\n");
     end();

@@ -77,7 +77,7 @@ START_TEST(expired_keys_go_by_ticks_of_bounded_work_and_tell_of_it) {
     ck_assert_uint_eq(events.longest, 401);
     ck_assert_uint_eq(worker_store(worker)->statistics.expired_keys, 5001);
     /* Each removal may merge buckets. */
-    ck_assert_uint_le(worker->work_max.buckets,
+    ck_assert_uint_le(worker->tick.work_max.buckets,
                       (uint64_t)(TICK_EXPIRE_BUCKETS_MAX + EXPIRY_OVERSHOOT_UNITS) *
                           (1 + TABLE_STEPS_MAX));
     workers_free(workers);
@@ -140,13 +140,13 @@ START_TEST(a_tick_buries_a_bounded_number_of_elements_and_counts_them) {
     }
     ck_assert_uint_eq(ticks, 6);
     ck_assert_uint_eq(worker_store(worker)->buried_elements, keys);
-    ck_assert_uint_eq(worker->work_max.buried, TICK_BURIED_ELEMENTS_MAX);
+    ck_assert_uint_eq(worker->tick.work_max.buried, TICK_BURIED_ELEMENTS_MAX);
     /* What is counted is what went, not what might have. */
-    worker->work_max.buried = 0;
+    worker->tick.work_max.buried = 0;
     put(workers, "k%u", 1, ENTRY_NO_EXPIRY);
     store_flush(worker_store(worker), 0);
     workers_tick(workers, 0);
-    ck_assert_uint_eq(worker->work_max.buried, 1);
+    ck_assert_uint_eq(worker->tick.work_max.buried, 1);
     workers_free(workers);
 }
 END_TEST
@@ -234,7 +234,7 @@ START_TEST(the_commands_of_a_tick_evict_no_more_together_than_a_tick_may) {
     while (keys_of(workers) > 0) {
         worker_tick(worker);
     }
-    ck_assert_uint_eq(worker->work_max.evictions, TICK_EVICTIONS_MAX);
+    ck_assert_uint_eq(worker->tick.work_max.evictions, TICK_EVICTIONS_MAX);
     workers_free(workers);
     for (size_t i = 0; i < UNIT_COUNT(peers); i++) {
         close(peers[i].fd);
@@ -393,9 +393,9 @@ START_TEST(a_worker_asks_those_of_busy_stores_for_room_and_refuses_when_they_hav
     worker_configure(rich);
     workers_reserve(workers, 1);
     ck_assert_int_eq(worker_make_room(poor), REMOVAL_ROOM);
-    ck_assert(atomic_load(&rich->is_asked_for_room));
+    ck_assert(atomic_load(&rich->removal.is_asked_for_room));
     worker_tick(rich); /* It was woken. */
-    ck_assert(!atomic_load(&rich->is_asked_for_room));
+    ck_assert(!atomic_load(&rich->removal.is_asked_for_room));
     ck_assert_uint_lt(store_keys(worker_store(rich), 0), 100);
     ck_assert_uint_gt(store_keys(worker_store(rich), 0), 0);
     workers->store_options.maxmemory = 1;
@@ -582,13 +582,13 @@ START_TEST(slow_cycles_and_deletions_of_expiry_and_eviction_are_told_to_latency)
     removal_expire_step(worker);
     put(workers, "k%u", 1, 1);
     removal_expire_step(worker);
-    ck_assert_uint_eq(worker->expire_us, 3000);
+    ck_assert_uint_eq(worker->tick.expire_us, 3000);
     ck_assert_str_eq(told.text, "");
     /* With the monitor on, the clock is looked at for the key, too. */
     workers->options.latency_monitor_threshold = 3;
     put(workers, "k%u", 1, 1);
     removal_expire_step(worker);
-    ck_assert_uint_eq(worker->expire_us, 12000);
+    ck_assert_uint_eq(worker->tick.expire_us, 12000);
     ck_assert_str_eq(told.text, " expire-del:3 expire-cycle:9");
     told.text[0] = '\0';
     workers->options.latency_monitor_threshold = 4;

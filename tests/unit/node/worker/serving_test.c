@@ -226,7 +226,7 @@ START_TEST(the_idle_timeout_applies_after_a_half_close_in_a_wait) {
         half_close(&fixture);
         fixture.workers->options.timeout = 600;
         fixture.peers[0].connection->last_active_ms -= 601000;
-        worker->cron_is_due = true;
+        worker->housekeeping.is_due = true;
         workers_settle(fixture.workers);
         ck_assert_uint_eq(worker->connections_count, PEERS - 1);
         expect_blocked(&fixture, 0);
@@ -391,9 +391,9 @@ START_TEST(clients_that_wait_keep_no_input) {
     struct fixture fixture = open_fixture();
     say(&fixture, 0, "TAKE a 0\r\n");
     say(&fixture, 1, "TAKE a 0\r\nPING\r\n");
-    ck_assert_ptr_null(fixture.peers[0].connection->input);
+    ck_assert_ptr_null(fixture.peers[0].connection->input.bytes);
     ck_assert_ptr_null(fixture.peers[0].connection->requests);
-    ck_assert_ptr_nonnull(fixture.peers[1].connection->input);
+    ck_assert_ptr_nonnull(fixture.peers[1].connection->input.bytes);
     say(&fixture, 2, "APPEND a 1,2,\r\n");
     expect(&fixture, 0, WORD("a", "1"));
     expect(&fixture, 1, WORD("a", "2") "+PONG\r\n");

@@ -63,7 +63,7 @@ static void load_tick(struct load *load) {
     for (int i = 0; i < GREEDY; i++) {
         const struct peer *peer = &load->peers[i];
         drain(peer);
-        if (peer->connection->read_bytes == load->sent_bytes[i] &&
+        if (peer->connection->input.read_bytes == load->sent_bytes[i] &&
             connection_output_bytes(peer->connection) == 0) {
             const size_t at = load->sent_bytes[i] % load->requests.length;
             load->sent_bytes[i] +=
@@ -76,7 +76,7 @@ static void load_tick(struct load *load) {
 }
 
 static uint64_t progress_of(const struct peer *peer) {
-    return peer->connection->read_bytes + peer->connection->written_bytes;
+    return peer->connection->input.read_bytes + peer->connection->output.written_bytes;
 }
 
 /* Expects that an old and a new modest client are answered in the tick of their request, and that
@@ -113,7 +113,7 @@ START_TEST(a_heavy_pipeline_sends_its_short_replies_together_and_completely) {
     for (int tick = 0; tick < 4 * WARMUP_TICKS; tick++) {
         load.peers[0].connection->account.used_us = UINT32_MAX;
         load_tick(&load);
-        const uint64_t written_bytes = load.peers[0].connection->written_bytes;
+        const uint64_t written_bytes = load.peers[0].connection->output.written_bytes;
         ck_assert(tick < WARMUP_TICKS || (written_bytes != 0 && written_bytes % reply_bytes == 0));
     }
     expect_sharing(&load);

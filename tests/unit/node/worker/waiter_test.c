@@ -338,7 +338,7 @@ static struct waiter *begin_waiter(struct workers *workers, const struct peer *p
     };
     struct connection *connection = peer->connection;
     connection->requests = worker_borrow_list(connection->home);
-    connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
+    connection_move(connection, CONNECTION_RUNNABLE, &connection->home->queues.runnable);
     connection_move(connection, CONNECTION_RUNNING, NULL);
     ck_assert(waiter_begin(connection->home, connection, &command, &waiting));
     blocking_arrive(connection);

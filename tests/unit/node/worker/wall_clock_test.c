@@ -4,7 +4,7 @@
 #include "tests/unit/wall_clock.h"
 
 static void cron(struct workers *workers) {
-    workers_at(workers, 0)->cron_is_due = true;
+    workers_at(workers, 0)->housekeeping.is_due = true;
     workers_tick(workers, 0);
 }
 

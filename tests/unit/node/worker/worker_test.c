@@ -65,7 +65,7 @@ START_TEST(a_tick_runs_a_bounded_number_of_requests) {
                           TICK_REQUESTS_MAX + GROUP_REQUESTS_MAX + REQUESTS_MAX);
         drain();
     }
-    ck_assert_uint_ge(worker->work_max.requests, TICK_REQUESTS_MAX);
+    ck_assert_uint_ge(worker->tick.work_max.requests, TICK_REQUESTS_MAX);
     close_peers(workers);
 }
 END_TEST
@@ -91,7 +91,7 @@ START_TEST(a_disconnect_during_a_backlog_makes_ticks_longer) {
         workers_tick(workers, 0);
         drain();
     }
-    ck_assert_uint_gt(worker->work_max.requests, OVERLOAD_TICK_REQUESTS_MAX / 2);
+    ck_assert_uint_gt(worker->tick.work_max.requests, OVERLOAD_TICK_REQUESTS_MAX / 2);
     ck_assert(!overload_is_severe(worker->node, worker->now_ms + OVERLOAD_SEVERE_MS));
     close_peers(workers);
 }
@@ -203,8 +203,8 @@ START_TEST(a_tick_reads_from_a_bounded_number_of_connections_and_lets_the_others
         ck_assert_msg(was_answered[i], "%d", i);
         close(many[i].fd);
     }
-    ck_assert_uint_eq(worker->work_max.reads, TICK_READS_MAX);
-    ck_assert_uint_eq(worker->work_max.writes, TICK_WRITES_MAX);
+    ck_assert_uint_eq(worker->tick.work_max.reads, TICK_READS_MAX);
+    ck_assert_uint_eq(worker->tick.work_max.writes, TICK_WRITES_MAX);
     workers_free(workers);
 }
 END_TEST
@@ -222,12 +222,12 @@ START_TEST(a_tick_reads_a_bounded_number_of_bytes) {
         for (int i = 0; i < PEERS; i++) {
             peer_send(&peers[i], value, sizeof(value));
         }
-        uint64_t before = worker->read_bytes;
+        uint64_t before = worker->traffic.read_bytes;
         workers_tick(workers, 0);
-        ck_assert_uint_le(worker->read_bytes - before,
+        ck_assert_uint_le(worker->traffic.read_bytes - before,
                           TICK_READ_BYTES_MAX + CONNECTION_READ_BYTES_MAX);
     }
-    ck_assert_uint_ge(worker->work_max.read_bytes, TICK_READ_BYTES_MAX);
+    ck_assert_uint_ge(worker->tick.work_max.read_bytes, TICK_READ_BYTES_MAX);
     close_peers(workers);
 }
 END_TEST
@@ -250,12 +250,12 @@ START_TEST(all_bytes_of_long_pipelines_count_for_a_tick) {
         ck_assert_uint_eq(peer_send(&peers[i], text, REQUESTS * length), REQUESTS * length);
     }
     while (worker->executor.commands_processed < (uint64_t)PEERS * REQUESTS) {
-        uint64_t before = worker->read_bytes;
+        uint64_t before = worker->traffic.read_bytes;
         workers_tick(workers, 0);
-        ck_assert_uint_le(worker->read_bytes - before, TICK_READ_BYTES_MAX + INPUT_BYTES);
+        ck_assert_uint_le(worker->traffic.read_bytes - before, TICK_READ_BYTES_MAX + INPUT_BYTES);
         drain();
     }
-    ck_assert_uint_eq(worker->read_bytes, PEERS * REQUESTS * length);
+    ck_assert_uint_eq(worker->traffic.read_bytes, PEERS * REQUESTS * length);
     close_peers(workers);
 }
 END_TEST
@@ -289,15 +289,15 @@ static void expect_bounded_writes(size_t size, size_t bytes_max) {
     flood("GET k\r\n", 7, 7);
     uint64_t written = 0;
     for (int round = 0; round < 10000 && written < PEERS * size; round++) {
-        uint64_t before = worker->written_bytes;
+        uint64_t before = worker->traffic.written_bytes;
         peer_say(&other, "PING\r\n");
         workers_tick(workers, 0);
-        written = worker->written_bytes;
+        written = worker->traffic.written_bytes;
         ck_assert_uint_le(written - before, bytes_max + CONNECTION_WRITE_BYTES_MAX);
         drain();
     }
     ck_assert_uint_ge(written, PEERS * size);
-    ck_assert_uint_ge(worker->work_max.written_bytes, bytes_max);
+    ck_assert_uint_ge(worker->tick.work_max.written_bytes, bytes_max);
     close_peers(workers);
     close(other.fd);
 }
@@ -310,12 +310,12 @@ START_TEST(a_worker_that_sends_only_large_replies_uses_longer_writes) {
     int size = WORKERS_SOCKET_BYTES;
     setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof(size));
     peer_say(&peers[0], "SETRANGE k 9999999 x\r\nGET k\r\n");
-    while (worker->written_bytes < 10000000) {
+    while (worker->traffic.written_bytes < 10000000) {
         workers_tick(workers, 0);
         drain();
     }
-    ck_assert_uint_gt(worker->work_max.written_bytes, CONNECTION_WRITE_BYTES_MAX);
-    ck_assert_uint_le(worker->work_max.written_bytes, CONNECTION_BULK_WRITE_BYTES_MAX);
+    ck_assert_uint_gt(worker->tick.work_max.written_bytes, CONNECTION_WRITE_BYTES_MAX);
+    ck_assert_uint_le(worker->tick.work_max.written_bytes, CONNECTION_BULK_WRITE_BYTES_MAX);
     close_peers(workers);
 }
 END_TEST
@@ -497,9 +497,9 @@ START_TEST(who_leaves_during_a_pause_goes_at_once) {
     /* More than a held request: bytes that nobody reads hide the end. */
     peer_say(&eager, "SET b 2\r\n");
     workers_settle(workers);
-    ck_assert(!eager.connection->is_reading);
+    ck_assert(!eager.connection->watch.is_reading);
     close(eager.fd);
-    workers_at(workers, 0)->cron_is_due = true;
+    workers_at(workers, 0)->housekeeping.is_due = true;
     workers_settle(workers);
     ck_assert_uint_eq(atomic_load(&workers->node.counters.clients), 2);
     peer_say(&admin, "CLIENT UNPAUSE\r\nGET a\r\nGET b\r\n");
@@ -606,8 +606,8 @@ START_TEST(more_connections_than_a_group_run_and_a_bounded_number_of_spares_is_k
     for (int i = 0; i < MANY; i++) {
         peer_expect(&many[i], "+PONG\r\n");
     }
-    ck_assert_uint_eq(worker->spare_inputs_count, SPARE_INPUTS_MAX);
-    ck_assert_uint_eq(worker->spare_lists_count, SPARE_LISTS_MAX);
+    ck_assert_uint_eq(worker->spares.inputs_count, SPARE_INPUTS_MAX);
+    ck_assert_uint_eq(worker->spares.lists_count, SPARE_LISTS_MAX);
     workers_free(workers);
     for (int i = 0; i < MANY; i++) {
         close(many[i].fd);
@@ -637,8 +637,8 @@ START_TEST(growth_touches_a_bounded_number_of_buckets_in_a_tick) {
         }
         workers_settle(workers);
         ck_assert_uint_eq(keyspace_keys(workers->node.keyspace, 0), KEYS);
-        ck_assert_uint_gt(worker->work_max.buckets, 0);
-        ck_assert_uint_le(worker->work_max.buckets, PIPELINE * TABLE_STEPS_MAX);
+        ck_assert_uint_gt(worker->tick.work_max.buckets, 0);
+        ck_assert_uint_le(worker->tick.work_max.buckets, PIPELINE * TABLE_STEPS_MAX);
         workers_free(workers);
         close(peer.fd);
     }

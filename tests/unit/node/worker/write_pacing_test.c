@@ -82,9 +82,9 @@ static void saturate(struct fixture *fixture, const struct peer *peer) {
 static void check_overtaking(struct fixture *fixture) {
     saturate(fixture, &fixture->peers[0]);
     ask(fixture, &fixture->peers[1], "SET a 1\r\nSTRLEN large\r\n", OK ":1048576\r\n");
-    ck_assert_uint_eq(fixture->worker->writes_held, 1);
+    ck_assert_uint_eq(fixture->worker->pacing.writes_held, 1);
     workers_expect_parked(fixture->logged.workers, 0, HOLD_LOG_BACKLOG);
-    ck_assert(atomic_load(&fixture->worker->awaits_log));
+    ck_assert(atomic_load(&fixture->worker->progress.awaits_log));
     logged_sync(&fixture->logged);
     serve(fixture);
     peer_expect(&fixture->peers[0], OK);
