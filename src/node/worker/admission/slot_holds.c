@@ -11,6 +11,7 @@ static uint8_t stronger(uint8_t one, uint8_t other) {
 }
 
 void slot_holds_set(struct node *node, const struct slot_set *slots, enum slot_hold level) {
+    ASSERT(node_is_stopped(node));
     struct cluster *cluster = node->cluster;
     struct slot_holds *holds = &cluster->holds;
     for (uint32_t slot = 0; (slot = slot_set_next(slots, slot)) < SLOTS; slot++) {

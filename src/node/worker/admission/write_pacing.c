@@ -235,6 +235,7 @@ void write_pacing_count_held(struct worker *worker, struct request *request) {
 
 enum wait_cause write_pacing_cause(struct worker *worker, struct connection *connection,
                                    struct request *request) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     struct client_pacing *client = &connection->pacing;
     decay(client, worker->now_ms);
     const uint64_t size_bytes =

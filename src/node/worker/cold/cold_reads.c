@@ -368,7 +368,7 @@ static struct cold_reads *reads_new(struct worker *worker) {
 
 void cold_batch_start(struct worker *worker, struct cold_batch *batch, cold_batch_done done,
                       void *context) {
-    ASSERT_IN_TESTS(node_is_stopped(worker->node) || locks_is_own_thread(worker));
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     ASSERT(batch->count > 0);
     if (worker->cold_reads == NULL) {
         worker->cold_reads = reads_new(worker);

@@ -232,6 +232,8 @@ static void fetch_resume(struct worker *worker, struct fetch *fetch) {
         fetch_free(fetch);
         return;
     }
+    ASSERT_IN_TESTS(connection_state(connection) == CONNECTION_PARKING ||
+                    connection_state(connection) == CONNECTION_PARKED);
     if (connection->home == worker && connection->is_away) {
         connection_arrived(connection);
     }
@@ -301,6 +303,7 @@ fetch_begin(struct worker *worker, struct connection *connection, bool is_stoppe
     if (!is_stopped && !request->is_step && worker_make_room(worker) == REMOVAL_ROOM_COMES) {
         return FETCHING_LACKS_MEMORY;
     }
+    ASSERT_IN_TESTS(list->fetch == NULL || !list_is_linked(&list->fetch->link));
     if (list->fetch != NULL && list->next >= list->fetch->end) {
         fetching_drop(list);
     } else if (list->fetch != NULL) {

@@ -170,6 +170,7 @@ static void schedule(struct worker *worker, uint64_t limit) {
 /* Closes the worker's largest connections while all clients together exceed the limit. Returns
  * whether it has closed any. */
 static bool enforce(struct worker *worker, uint64_t limit) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     worker->client_eviction.pushed_bytes = 0;
     if (limit == 0) {
         publish(worker, 0, 0);

@@ -16,6 +16,7 @@
 /* ---- lifecycle ---- */
 
 void connection_close(struct connection *connection) {
+    ASSERT_IN_TESTS(worker_may_touch(connection->home));
     if (connection->closes) {
         return;
     }

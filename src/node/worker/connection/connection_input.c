@@ -38,6 +38,7 @@ static void large_end(struct connection *connection) {
 }
 
 void connection_release_input(struct connection *connection) {
+    ASSERT_IN_TESTS(worker_may_touch(connection->home));
     if (connection->input.bytes != NULL && connection->input.capacity == INPUT_BYTES) {
         return_input(connection->home, connection->input.bytes);
     } else {
@@ -74,6 +75,7 @@ static void close_over_query_limit(struct connection *connection) {
 /* Moves what is not parsed to the start, or makes more room: the input is full. False: there is
  * none, and the connection closes. */
 static bool input_make_room(struct connection *connection) {
+    ASSERT_IN_TESTS(connection->requests == NULL);
     char *old_start = connection->input.bytes + connection->input.parsed;
     size_t left = connection->input.length - connection->input.parsed;
     if (connection->input.parsed > 0) {
@@ -308,6 +310,8 @@ static bool is_over_query_limit(const struct connection *connection) {
 }
 
 void connection_read(struct connection *connection) {
+    ASSERT_IN_TESTS(!connection->is_away);
+    ASSERT_IN_TESTS(connection->home->locks.taken == 0 || node_is_stopped(connection->home->node));
     if ((connection->flags & (CONNECTION_PARSE_FAILED | CONNECTION_CLOSE_AFTER_REPLY)) != 0) {
         return;
     }

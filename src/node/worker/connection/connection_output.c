@@ -247,6 +247,8 @@ static bool is_uncounted(const struct connection *connection) {
 }
 
 void connection_write(struct connection *connection) {
+    ASSERT_IN_TESTS(worker_may_touch(connection->home));
+    ASSERT_IN_TESTS(connection->home->locks.taken == 0 || node_is_stopped(connection->home->node));
     /* An answer that is still being gathered from worker to worker must stay whole. */
     if (connection->is_away || connection->gather.store_count != 0) {
         return;
@@ -379,6 +381,8 @@ void connection_take_deferred(struct connection *connection) {
 }
 
 void connection_leave(struct connection *connection) {
+    ASSERT_IN_TESTS(worker_may_touch(connection->home));
+    ASSERT_IN_TESTS(!connection->is_away);
     connection->account.was_heavy =
         schedule_classify(&connection->home->schedule, &connection->account, 0);
     connection->output.away_bytes =
@@ -390,6 +394,8 @@ void connection_leave(struct connection *connection) {
 }
 
 void connection_arrived(struct connection *connection) {
+    ASSERT_IN_TESTS(worker_may_touch(connection->home));
+    ASSERT_IN_TESTS(connection->is_away);
     connection->is_away = false;
     client_eviction_note_arrival(connection);
     atomic_store_explicit(&connection->has_missed_push, false, memory_order_relaxed);

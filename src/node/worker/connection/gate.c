@@ -182,6 +182,8 @@ static void let_pass(struct connection *connection) {
 }
 
 bool gate_holds(struct worker *worker, struct connection *connection) {
+    ASSERT_IN_TESTS(connection->home == worker);
+    ASSERT_IN_TESTS(!connection->is_away);
     const struct node *node = worker->node;
     shared_pushes_end_run(connection);
     if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0)) {
@@ -211,6 +213,7 @@ bool gate_holds(struct worker *worker, struct connection *connection) {
         let_pass(connection);
         return false;
     }
+    ASSERT_IN_TESTS(!connection->is_gated);
     connection->is_gated = true;
     connection->waits.gated_since_us = worker->executor.clock_us();
     list_push_back(&worker->gate.gated, &connection->write_link);
@@ -273,6 +276,7 @@ static void deny_answers(struct connection *connection, int error) {
 
 /* Ends the connection's wait at the gate, and writes its output. */
 static void let_go(struct connection *connection) {
+    ASSERT_IN_TESTS(connection->is_gated);
     waits_end_gated(connection);
     list_remove(&connection->write_link);
     connection->is_gated = false;

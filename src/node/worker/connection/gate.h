@@ -10,9 +10,9 @@
  * A reply waits for what it looked at, its own and others' changes alike: so a read shows nothing
  * that a crash could take back. For a command of one key that is the last change of the key's slot;
  * all other output waits for the last change of the stores that its worker has used
- * (CONNECTION_FOLLOWS). While its output waits for the log, a connection runs no further requests,
- * and pushes for it are deferred. Output that waits for other members of a quorum, too, goes
- * through the quorum gate instead, behind which requests run on (quorum_gate.h).
+ * (CONNECTION_FOLLOWS). While its output waits for the log, a connection runs no further requests
+ * unless a script is busy, and pushes for it are deferred. Output that waits for other members of a
+ * quorum, too, goes through the quorum gate instead, behind which requests run on (quorum_gate.h).
  *
  * INFO and the commands of a handshake wait only for their own connection (RULE_SKIPS_WAL),
  * so that monitoring works while the disk hangs.

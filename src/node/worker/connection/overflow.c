@@ -270,6 +270,7 @@ static uint64_t find_suspects(struct worker *worker, enum removal_means means,
 /* Disconnects clients that take `bytes` together. The overflow may have another cause, such as one
  * large reply, so clients that have not stalled keep the worker's share of half the allowance. */
 static void disconnect(struct worker *worker, enum removal_means means, uint64_t bytes) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     const uint64_t kept_bytes = overflow_allowance(worker->node) / 2 / worker->node->worker_count;
     struct victims suspects = {.count = 0};
     const uint64_t sum = find_suspects(worker, means, &suspects);

@@ -170,6 +170,7 @@ static bool burst_is_full(const struct worker *worker, enum notice kind) {
 
 void notices_add(struct worker *worker, uint64_t targets, enum notice kind, struct span channel,
                  struct span text) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     struct notice_header header = {
         .kind = kind,
         .channel_length = channel.length,
@@ -221,6 +222,7 @@ static struct notices_post *reverse(struct notices_post *post) {
 
 /* A chain arrives as a whole, so that the runs of all its receivers end at the same pushes. */
 void notices_send(struct worker *worker) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     worker->notices->has_closed = false;
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
         struct notices_post *post = reverse(worker->notices->posts[i]);
@@ -233,6 +235,7 @@ void notices_send(struct worker *worker) {
 }
 
 void notices_receive(struct worker *worker) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     struct mailbox *arrivals = &worker->notices->arrivals;
     if (LIKELY(mailbox_is_empty(arrivals))) {
         return;

@@ -99,6 +99,8 @@ static void deduct_delay(struct connection *connection) {
 }
 
 void blocking_arrive(struct connection *connection) {
+    ASSERT_IN_TESTS(worker_may_touch(connection->home));
+    ASSERT_IN_TESTS(!connection->is_away);
     struct worker *home = connection->home;
     const struct blocked *blocked = connection->blocked;
     const struct request_list *list = connection->requests;
@@ -165,6 +167,7 @@ static void answer(struct connection *connection) {
 }
 
 void blocking_finish(struct connection *connection) {
+    ASSERT_IN_TESTS(worker_may_touch(connection->home));
     struct worker *home = connection->home;
     struct blocked *blocked = connection->blocked;
     if (connection->is_away || (connection->is_gated && blocked->error == NULL)) {

@@ -357,6 +357,7 @@ static bool has_unsaved_keys(const struct move_work *work) {
  * only after their stray keys have been saved. */
 static enum outcome change_slots(struct lane *lane, const struct part *part) {
     struct worker *worker = lane->task.worker;
+    ASSERT_IN_TESTS(!node_is_led(worker->node));
     const enum move_payload_kind kind = part->kind;
     if (worker->is_paused || worker->log_has_failed || node_log_is_at_max(worker->node) ||
         pins_first_of(worker->node->keyspace->pins, &lane->work->slots) < SLOTS) {
@@ -503,6 +504,7 @@ static void wake_lanes(struct move_work *work, bool is_joint) {
 static void pass_joint_part(struct move_work *work, struct part *part) {
     ASSERT_HELD(&work->mutex);
     for (; part->lanes > 1; part->lanes--) {
+        ASSERT_IN_TESTS(work->lanes[part->lanes - 1].part == part);
         work->lanes[part->lanes - 1].part = part->next;
     }
     if (part->next != NULL && part->next->kind == MOVE_PAYLOAD_EFFECTS) {
@@ -521,12 +523,14 @@ static void leave_part(struct lane *lane, struct part *part) {
     lane->is_inside = false;
     replay_fetch_clear(&lane->fetch);
     mutex_lock(&work->mutex);
+    ASSERT_IN_TESTS(lane->part == part);
     lane->part = part->next;
     if (part->is_joint) {
         pass_joint_part(work, part);
     }
     const bool is_last = --part->lanes == 0;
     if (is_last) {
+        ASSERT_IN_TESTS(work->first == part);
         work->first = part->next;
         work->progress.done_bytes += part->counted_bytes;
         work->checks_count -= part->counted_bytes == 0;

@@ -280,6 +280,8 @@ __attribute__((always_inline)) static inline bool parse_batch(struct connection 
 }
 
 bool connection_parse(struct connection *connection) {
+    ASSERT_IN_TESTS(worker_may_touch(connection->home));
+    ASSERT_IN_TESTS(!connection->is_away);
     struct request_list *list = connection->requests;
     if (list != NULL && list->next < list->count) {
         return true;

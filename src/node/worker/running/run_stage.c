@@ -206,6 +206,9 @@ static void set_aside(struct worker *worker, struct connection *connection,
 /* Runs the connection's parsed requests until one must wait or run on another worker, or the tick's
  * time is over. A list that forwarding has extended runs one batch per turn. */
 static void run_requests(struct worker *worker, struct connection *connection) {
+    ASSERT_IN_TESTS(connection->blocked == NULL);
+    ASSERT_IN_TESTS(connection->home != worker || !connection->is_away);
+    ASSERT_IN_TESTS(connection->home != worker || !connection->is_gated);
     struct request_list *list = connection->requests;
     if (UNLIKELY((connection->flags & CONNECTION_WAITED) != 0)) {
         retry_held(worker, connection);

@@ -78,6 +78,8 @@ static struct connection *take_call(struct stop *stop) {
 /* Runs the waiting calls, and the visits that waited when the stop began. Clients that wait for a
  * ready key come before each call. The stores of a replica are first brought to one moment. */
 static void execute(struct stop *stop, struct worker *worker) {
+    ASSERT_IN_TESTS(stop->executor == NULL);
+    ASSERT_IN_TESTS(stop->taker == NULL);
     struct list visits;
     struct list done;
     list_init(&visits);
@@ -136,6 +138,8 @@ bool stop_serve(struct worker *worker) {
     if (!atomic_load_explicit(&stop->is_wanted, memory_order_acquire)) {
         return false;
     }
+    ASSERT_IN_TESTS(worker->locks.taken == 0);
+    ASSERT_IN_TESTS(oplog_batch_bytes(&worker->batch) == 0);
     worker_publish_memory(worker); /* The tick has changed it. */
     mutex_lock(&stop->mutex);
     for (;;) {
@@ -173,6 +177,8 @@ void stop_take_over(struct worker *worker) {
 
 void stop_give_back(struct worker *worker) {
     struct stop *stop = &worker->node->stop;
+    ASSERT(node_is_stopped(worker->node));
+    ASSERT_IN_TESTS(worker->is_alone);
     serving_step(worker);
     end_alone(worker);
     gate_follow(worker);

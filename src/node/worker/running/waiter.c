@@ -18,6 +18,9 @@ static struct waiter *waiter_of(const struct blocked *blocked) {
 
 static void let_go(struct waiter *waiter) {
     if (atomic_fetch_sub(&waiter->holders, 1) == 1) {
+        for (uint32_t i = 0; TARN_CHECKS && i < waiter->keys_count; i++) {
+            ASSERT_IN_TESTS(waiter->keys[i].place.watch == NULL);
+        }
         queued_command_free(&waiter->blocked.command);
         buffer_free(&waiter->waiting.note);
         buffer_free(&waiter->tracked.keys);
@@ -281,6 +284,7 @@ struct span waiter_note(const struct blocked *blocked) {
 }
 
 void waiter_give(struct waiter *waiter) {
+    ASSERT_IN_TESTS(worker_may_touch(waiter->home));
     if (waiter->connection != NULL) {
         blocking_finish(waiter->connection);
     }
@@ -387,6 +391,7 @@ bool waiter_take(struct waiter *waiter) {
 }
 
 void waiter_go_on(struct worker *worker, struct waiter *waiter) {
+    ASSERT_IN_TESTS(atomic_load(&waiter->state) != WAITER_WAITS);
     const struct node *node = worker->node;
     int state = WAITER_RUNS;
     tracking_send_postponed(worker, &waiter->tracked);
@@ -404,6 +409,7 @@ void waiter_go_on(struct worker *worker, struct waiter *waiter) {
 }
 
 bool waiter_end(struct worker *worker, struct waiter *waiter) {
+    ASSERT_IN_TESTS(atomic_load(&waiter->state) != WAITER_WAITS);
     atomic_fetch_add(&waiter->holders, 1);
     const bool keeps_places = atomic_load(&waiter->may_keep_places);
     atomic_store(&waiter->keeps_places, keeps_places);

@@ -55,6 +55,8 @@ void loading_queue_publish(struct loading_queue *queue) {
     mutex_lock(&queue->mutex);
     ASSERT(queue->is_filling);
     struct loading_batch *batch = batch_of(queue, queue->filled_count++);
+    ASSERT_IN_TESTS(batch->workers_left == 0);
+    ASSERT_IN_TESTS(queue->used_bytes < LOADING_QUEUE_BYTES);
     batch->workers_left = queue->node->worker_count;
     queue->used_bytes += batch->frames.length;
     queue->is_filling = false;
@@ -64,6 +66,7 @@ void loading_queue_publish(struct loading_queue *queue) {
 void loading_queue_release(struct loading_queue *queue, uint64_t number) {
     mutex_lock(&queue->mutex);
     struct loading_batch *batch = batch_of(queue, number);
+    ASSERT_IN_TESTS(number < queue->filled_count);
     ASSERT(batch->workers_left > 0);
     if (--batch->workers_left > 0) {
         mutex_unlock(&queue->mutex);

@@ -29,6 +29,7 @@ static void start(struct worker *worker, int64_t due_us) {
 }
 
 void deadlines_add(struct worker *worker, int64_t due_us) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     if (due_us != DEADLINE_NEVER &&
         (!loop_timer_is_running(&worker->deadlines.timer) || due_us < worker->deadlines.due_us)) {
         start(worker, due_us);

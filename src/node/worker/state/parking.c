@@ -53,6 +53,7 @@ void parking_draw_ticket(struct worker *worker, struct connection *connection, i
 /* Puts the connection into a queue. The oldest request comes first; the others are sorted when they
  * are released. */
 static void enqueue(struct worker *worker, struct connection *connection, enum hold hold) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     struct parking *parking = &worker->parking;
     struct parking_place *place = &connection->waits.place;
     struct list *queue = &parking->queues[hold];
@@ -134,6 +135,7 @@ void parking_wake_connection(struct connection *connection, uint64_t holds) {
 /* ---- retrying ---- */
 
 uint64_t parking_take_wake_ups(struct worker *worker) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     struct parking *parking = &worker->parking;
     const uint64_t woken = parking->occupied & ~atomic_load(&parking->armed);
     if (woken != 0) {

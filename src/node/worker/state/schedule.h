@@ -11,7 +11,8 @@
  * and the cost of their commands.
  *
  * Invariants
- *  1. Connections are classified only under contention, that is, if the last tick left work undone.
+ *  1. The stages classify connections only under contention, that is, if the last tick left work
+ *     undone.
  *  2. A backlog that has been skipped for SCHEDULE_SKIPS_MAX ticks comes first in the next tick.
  *  3. A new connection is light. An idle connection becomes light within a few periods.
  *

@@ -131,6 +131,7 @@ void tracker_sort_prefixes(struct span *prefixes, size_t count) {
 }
 
 bool tracker_set_prefixes(struct tracker *tracker, const struct span *prefixes, size_t count) {
+    ASSERT(node_is_stopped(tracker->home->node));
     size_t bytes = count * sizeof(*prefixes);
     for (size_t i = 0; i < count; i++) {
         bytes += prefixes[i].length;

@@ -27,6 +27,7 @@ static void chores_are_due(void *context) {
 }
 
 void worker_ask_chores_in(struct worker *worker, struct loop_timer *timer, uint64_t wait_ms) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     if (!loop_timer_is_running(timer)) {
         loop_timer_start(worker->loop, timer, wait_ms, 0, chores_are_due, worker);
     }
@@ -41,6 +42,7 @@ void worker_read_clock(struct worker *worker) {
 }
 
 void worker_configure_notes(struct worker *worker) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     const struct worker_options *options = worker->node->options;
     int64_t slower_than_us = options->slowlog_log_slower_than;
     int64_t from_us = slower_than_us >= 0 ? slower_than_us : INT64_MAX;

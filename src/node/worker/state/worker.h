@@ -178,6 +178,11 @@ struct worker {
     struct worker_tick tick; /* last, because its histogram is large */
 };
 
+/* Whether the calling thread is the worker's, or holds the stop. For assertions. */
+static inline bool worker_may_touch(const struct worker *worker) {
+    return locks_is_own_thread(worker) || node_is_stopped(worker->node);
+}
+
 /* Runs post->run on that worker's thread. Any thread. */
 void worker_post(struct worker *worker, struct post *post);
 /* The same, while that worker has locked its own store. */
@@ -211,13 +216,13 @@ static inline struct store_state *worker_store_state(const struct worker *worker
 
 /* Whether the worker's store has a part in an image. The worker's own thread needs no lock. */
 static inline bool worker_has_cut(const struct worker *worker) {
-    ASSERT_IN_TESTS(node_is_stopped(worker->node) || locks_is_own_thread(worker));
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     return worker->private_store_state.cut != NULL;
 }
 
 /* Whether the worker's store is being loaded. Likewise. */
 static inline bool worker_has_loader(const struct worker *worker) {
-    ASSERT_IN_TESTS(node_is_stopped(worker->node) || locks_is_own_thread(worker));
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     return worker->private_store_state.loader != NULL;
 }
 

@@ -38,6 +38,7 @@ void locks_begin_tick(struct worker *worker) {
 
 /* The worker has just locked the owner's store. Takes over what it must know of that store. */
 static void enter(struct worker *worker, struct worker *owner) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     struct store *store = worker_store(owner);
     worker->locks.taken |= worker_bit(owner);
     worker->locks.usable |= worker_bit(owner);
@@ -60,6 +61,7 @@ static void enter(struct worker *worker, struct worker *owner) {
 
 /* Unlocks the owner's store, and wakes the owner if it waits for the store or has work in it. */
 static void leave(struct worker *worker, struct worker *owner) {
+    ASSERT_IN_TESTS(locks_holder_of(owner) == worker);
     struct store *store = worker_store(owner);
     bool has_chores = !list_is_empty(&store->graveyard) || !list_is_empty(&store->watches.ready);
     tick_work_leave(&worker->work, store);
@@ -193,7 +195,10 @@ void locks_release(struct worker *worker) {
     if (locks->taken == 0) {
         return;
     }
+    ASSERT_IN_TESTS(!worker->is_alone);
     gate_add(worker);
+    ASSERT_IN_TESTS(oplog_batch_bytes(&worker->batch) == 0);
+    ASSERT_IN_TESTS(worker->gate.changed_count == 0);
     if (worker->has_leaving) {
         notices_send(worker);
     }
@@ -248,6 +253,7 @@ bool locks_try_at_once(struct worker *worker, uint64_t stores) {
 }
 
 bool locks_begin_visit(struct worker *worker, struct worker *owner) {
+    ASSERT_IN_TESTS((worker->locks.usable & worker_bit(owner)) == 0);
     return lock(worker, owner);
 }
 
@@ -274,6 +280,7 @@ bool locks_take_own(struct worker *worker, bool is_urgent) {
 /* ---- stops ---- */
 
 void locks_begin_alone(struct worker *worker) {
+    ASSERT(node_is_stopped(worker->node));
     worker->is_alone = true;
     worker->locks.usable = node_all_workers(worker->node);
     notices_receive(worker);

@@ -15,7 +15,8 @@
  *     alone, and the worker is woken when it is free. So nobody starves.
  *  5. A worker that is in a long command is stalled. Nobody travels to it, and its reservation does
  *     not count.
- *  6. A worker has no lock while it serves its sockets, sleeps or stands still.
+ *  6. A worker has no lock in its read and write stages, or while it sleeps or stands still. Only
+ *     a busy script serves sockets with its locks.
  *  7. A store's time never goes back, unless the clock is set.
  *
  * A lock costs a cache line from another core. So a worker keeps its locks through a group of short

@@ -62,6 +62,7 @@ void connection_set_peer(struct connection *connection, struct span peer) {
 }
 
 void connection_free(struct connection *connection) {
+    ASSERT_IN_TESTS(worker_may_touch(connection->home));
     ASSERT(!connection->is_away);
     struct worker *home = connection->home;
     remote_notify(connection, &(struct remote_event){.kind = REMOTE_CLOSED});

@@ -393,6 +393,7 @@ static bool take_chores(struct worker *worker) {
 }
 
 void worker_tick(struct worker *worker) {
+    ASSERT_IN_TESTS(worker_may_touch(worker));
     poll_stage(worker);
     removal_begin_tick(worker);
     bool is_sampled = worker->tick.count++ % TICK_SAMPLE == 0;
@@ -443,6 +444,7 @@ void worker_tick(struct worker *worker) {
     if (is_urgent || worker->work.read_bytes >= INPUT_BYTES) {
         worker->tick.last_urgent = worker->tick.count;
     }
+    ASSERT_IN_TESTS(oplog_batch_bytes(&worker->batch) == 0);
     send_stage(worker);
     mail_send_stage(worker);
     if (!list_is_empty(&worker->closing)) {
@@ -495,6 +497,8 @@ static void thread_main(void *context) {
     worker_find_thread_memory(worker);
     while (!worker->tick.is_stopping) {
         worker_tick(worker);
+        ASSERT_IN_TESTS(worker->locks.taken == 0);
+        ASSERT_IN_TESTS(!worker->is_alone);
     }
     gate_append(worker);
     stop_leave(worker);

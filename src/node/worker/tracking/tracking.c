@@ -178,6 +178,7 @@ static void limit_growth(struct worker *worker, struct store *store, size_t byte
  * note, the reader is told at once. */
 static void call_has_read(void *context, const struct call *call, const struct place *place) {
     struct worker *worker = context;
+    ASSERT_IN_TESTS(locks_is_held(worker->node, worker->node->keyspace->owners[place->slot]));
     struct store *store = place->store;
     const size_t bytes_before = store->tracked.heap_bytes;
     const uint32_t readers = tracked_keys_add(place, call->reader);
