@@ -354,11 +354,38 @@ START_TEST(much_live_memory_does_not_cause_a_collection_after_each_run) {
 }
 END_TEST
 
+/* The script exceeds maxmemory, and ends as soon as it loses a key. */
+START_TEST(commands_beside_a_busy_script_evict_none_of_its_keys) {
+    struct server server = server_start(options[_i], "--busy-reply-threshold 10",
+                                        "--maxmemory 20mb", "--maxmemory-policy allkeys-lru", NULL);
+    redisContext *client = server_connect(&server);
+    const char *script = "for i = 1, 300 do redis.call('SETRANGE', 'key' .. i, 100000, 'x') end "
+                         "while redis.call('DBSIZE') == 300 do end";
+    ck_assert_int_eq(redisAppendCommand(client, "EVAL %s 0", script), REDIS_OK);
+    for (int is_sent = 0; !is_sent;) {
+        ck_assert_int_eq(redisBufferWrite(client, &is_sent), REDIS_OK);
+    }
+    redisContext *other = server_connect(&server);
+    await_busy(other);
+    for (int i = 0; i < 200; i++) {
+        redisReply *reply = redisCommand(other, "SCRIPT KILL");
+        ck_assert_msg(strncmp(reply->str, "UNKILLABLE", 10) == 0, "%s", reply->str);
+        freeReplyObject(reply);
+    }
+    redisFree(other);
+    redisFree(client);
+    server_kill(&server);
+    server_restart(&server, options[_i], NULL);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         functions_outlive_a_crash_and_a_snapshot,
         functions_come_to_replicas_by_copy_and_by_log,
         a_script_is_kept_whole_or_not_at_all,
+        commands_beside_a_busy_script_evict_none_of_its_keys,
         a_transaction_is_kept_whole_or_not_at_all_while_its_script_runs,
         clients_whose_requests_come_with_those_of_a_long_script_are_answered,
         a_second_interrupt_ends_a_server_whose_script_does_not_end,

@@ -692,6 +692,14 @@ static enum admission for_route(const struct applicant *applicant) {
                                 : hold_if(kind == ROUTE_WAIT, applicant, HOLD_STORE);
 }
 
+/* Frees memory before a command, unless a script is busy: keys must not vanish under it. No plain
+ * command runs then, so the shortcut does not test for that. */
+static enum removal_room make_room(const struct applicant *applicant) {
+    return applicant->command_bit != 0 && node_state(applicant->worker->node)->busy_error != NULL
+               ? REMOVAL_ROOM
+               : worker_make_room(applicant->worker);
+}
+
 /* A full server refuses to queue only commands that need memory, as it does outside of MULTI.
  * client-query-buffer-limit bounds the queue itself. */
 static enum admission for_queue(const struct applicant *applicant) {
@@ -700,7 +708,7 @@ static enum admission for_queue(const struct applicant *applicant) {
         return refuse(applicant, "ERR Command not allowed inside a transaction");
     }
     const bool is_refused =
-        !request->is_for_node && UNLIKELY(worker_make_room(applicant->worker) == REMOVAL_NO_ROOM) &&
+        !request->is_for_node && UNLIKELY(make_room(applicant) == REMOVAL_NO_ROOM) &&
         (flags_of(applicant->worker, applicant->connection, request) & COMMAND_DENY_OOM) != 0;
     return is_refused ? refuse(applicant, ADMISSION_OUT_OF_MEMORY) : ADMISSION_GRANTED;
 }
@@ -795,7 +803,7 @@ __attribute__((noinline)) static enum admission at_maxmemory(struct worker *work
 /* Evicts or spills before any command. Only a command that can take more memory is refused. A
  * request for which the other workers stand still has waited before, and is not held again. */
 static enum admission for_memory(const struct applicant *applicant) {
-    const enum removal_room room = worker_make_room(applicant->worker);
+    const enum removal_room room = make_room(applicant);
     applicant->connection->permit.had_memory = room != REMOVAL_NO_ROOM;
     if (LIKELY(room == REMOVAL_ROOM)) {
         return ADMISSION_GRANTED;
