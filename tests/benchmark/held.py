@@ -56,6 +56,10 @@ def pause_writes(_stack: ExitStack, server: Server) -> None:
     server.ask("CLIENT", "PAUSE", "600000", "WRITE")
 
 
+def lack_replicas(_stack: ExitStack, _server: Server) -> None:
+    """A server without replicas never reaches a quorum of two."""
+
+
 class Row(NamedTuple):
     """A cause, and what each of `clients` sends that has to wait for it."""
 
@@ -68,7 +72,9 @@ class Row(NamedTuple):
 TRANSACTION = b"MULTI\r\n" + b"".join(b"SET {b}%d 1\r\n" % i for i in range(QUEUED)) + b"SET b 2\r\nEXEC\r\n"
 ROWS = (Row("key", hold_key), Row("key-exec", hold_key, TRANSACTION, 1),
         Row("slot-lock", lock_slot), Row("slot-lock-exec", lock_slot, TRANSACTION, 1),
-        Row("keys", pause_reads, b"KEYS none*\r\n"), Row("pause", pause_writes))
+        Row("keys", pause_reads, b"KEYS none*\r\n"), Row("pause", pause_writes),
+        Row("quorum", lack_replicas, b"CLIENT QUORUM WRITE 2 TIMEOUT 0\r\nSET b 2\r\n"),
+        Row("wait", lack_replicas, b"SET b 2\r\nWAIT 1 0\r\n"))
 
 
 def get_us(bench: Bench, server: Server) -> float:
@@ -103,7 +109,8 @@ def measure(bench: Bench, row: Row) -> None:
         alone = get_us(bench, server)
         for _ in range(row.clients):
             connect(stack, server, row.request)
-        wait_until(lambda: server.ask("CLIENT", "LIST").count("waiting-for=") >= row.clients, "held requests")
+        wait_until(lambda: len(re.findall("waiting-for=|cmd=wait ", server.ask("CLIENT", "LIST"))) >= row.clients,
+                   "held requests")
         beside = get_us(bench, server)
         judged(bench, f"{row.name}: {beside:.0f} us beside held requests, of {alone:.0f} us", beside / alone, TARGET)
 
