@@ -115,7 +115,7 @@ bool forwarder_pause(struct connection *connection, struct forward_link *link);
 /* Appends the error for such a request, and a zero. `subject` names what has not run. */
 void forwarder_explain(const struct forward_link *link, const char *subject, struct buffer *error);
 
-/* The request has blocked at the owner. The client counts as blocked until the second call. */
+/* The request has blocked at the owner. The client counts as blocked until forwarder_end_wait(). */
 void forwarder_begin_wait(struct inlet *inlet, int64_t timeout_ms, struct span note);
 void forwarder_end_wait(struct connection *connection);
 /* The next request is over, so what is known of its tries is forgotten. */

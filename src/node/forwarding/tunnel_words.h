@@ -16,7 +16,7 @@
  *                                none, and its call_waiting.note
  *   expect    number             destination_shard_digest() for TUNNEL_EXPECTS
  *   wrote                        the client has written in another way: WAIT needs the log's end
- *   script    text               a script that the owner has said it lacks
+ *   script    text               a script that the owner has said it lacks; also inside MULTI
  *   stand     enum stand_word    the client's tracking options and MONITOR. The prefixes of BCAST
  *                                follow
  *   listen    is_pattern name    a subscription, which gets only keyspace events

@@ -60,7 +60,7 @@ struct applicant {
     const struct script_admission *script; /* if SCRIPT */
 };
 
-/* ---- refusals ---- */
+/* ---- verdicts ---- */
 
 /* Answers ADMISSION_HELD, and notes what the request waits for. */
 static enum admission held_for(struct worker *worker, enum hold cause) {

@@ -80,22 +80,6 @@ void connection_close_if_left(struct connection *connection) {
     }
 }
 
-/* ---- the watch ---- */
-
-void connection_resume_reading(struct connection *connection) {
-    if (UNLIKELY(!connection->watch.is_reading) && !connection->closes) {
-        connection->watch.is_reading = true;
-        transport_watch_change(&connection->transport,
-                               connection->watch.is_writable ? LOOP_READ : LOOP_READ | LOOP_WRITE);
-    }
-}
-
-void connection_await_space(struct connection *connection) {
-    connection->watch.is_writable = false;
-    transport_watch_change(&connection->transport,
-                           connection->watch.is_reading ? LOOP_READ | LOOP_WRITE : LOOP_WRITE);
-}
-
 size_t connection_memory_bytes(const struct connection *connection) {
     size_t bytes = sizeof(*connection) + connection->input.capacity +
                    reply_memory_bytes(&connection->deferred) +
@@ -123,4 +107,20 @@ size_t connection_memory_bytes(const struct connection *connection) {
                  long_reads_bytes(connection);
     }
     return bytes;
+}
+
+/* ---- the watch ---- */
+
+void connection_resume_reading(struct connection *connection) {
+    if (UNLIKELY(!connection->watch.is_reading) && !connection->closes) {
+        connection->watch.is_reading = true;
+        transport_watch_change(&connection->transport,
+                               connection->watch.is_writable ? LOOP_READ : LOOP_READ | LOOP_WRITE);
+    }
+}
+
+void connection_await_space(struct connection *connection) {
+    connection->watch.is_writable = false;
+    transport_watch_change(&connection->transport,
+                           connection->watch.is_reading ? LOOP_READ | LOOP_WRITE : LOOP_WRITE);
 }

@@ -324,7 +324,7 @@ void connection_read(struct connection *connection) {
     }
 }
 
-/* ---- parsing ---- */
+/* ---- for the parser ---- */
 
 bool connection_begin_large(struct connection *connection) {
     char *start =

@@ -98,8 +98,8 @@ void gate_append(struct worker *worker) {
     if (node->worker_count == 1) {
         progress_tell_reader(node);
     } else {
-        progress_of_log(
-            node); /* Replies of other workers may wait for what this one has written. */
+        /* Replies of other workers may wait for what this one has written. */
+        progress_of_log(node);
     }
 }
 

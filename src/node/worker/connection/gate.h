@@ -165,7 +165,8 @@ bool gate_may_skip(const struct node *node, const struct connection *connection)
 
 /* True: the connection's output must wait; it has been put among those that do. */
 bool gate_holds(struct worker *worker, struct connection *connection);
-/* Writes the replies that have become safe, and decides whether this tick paces its writes. */
+/* Writes the replies that have become safe. Call progress_begin_tick() first, and blocking_step()
+ * afterwards. */
 void gate_open_step(struct worker *worker);
 
 /* Returns where the output begins that has not passed the gate. Earlier bytes wait only for the

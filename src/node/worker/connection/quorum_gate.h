@@ -107,7 +107,8 @@ size_t quorum_gate_memory_bytes(const struct connection *connection);
  * false, and changes nothing, if a mark of other output is among them. */
 bool quorum_gate_unmark_pushes(struct connection *connection, struct reply_mark begin);
 
-/* With each tick: connections whose first held reply may pass or is due are to be written. */
+/* After progress (state/progress.h): queues the connections whose first held reply may pass or is
+ * due. */
 void quorum_gate_open_step(struct worker *worker);
 /* When the first of them will be due, by clock_monotonic_us(), or INT64_MAX. */
 int64_t quorum_gate_next_due_us(const struct worker *worker);

@@ -277,7 +277,8 @@ bool blocking_time_out(struct connection *connection) {
     return blocking_end(connection, lacks_lease ? "CLUSTERDOWN The cluster is down" : NULL);
 }
 
-/* Answers the commands whose time is over. One that cannot end now is looked at again soon. */
+/* Answers the commands whose time is over, or whose reply has waited behind gated output. One that
+ * cannot end now is looked at again soon. */
 static void end_overdue(struct worker *worker) {
     while (!list_is_empty(&worker->queues.overdue)) {
         struct connection *connection = connection_at(worker->queues.overdue.next);

@@ -282,7 +282,7 @@ static struct worker *next_owner(const struct worker *worker) {
     return found;
 }
 
-bool serving_step(struct worker *worker) {
+void serving_step(struct worker *worker) {
     bool is_served = true;
     for (struct worker *owner; is_served && (owner = next_owner(worker)) != NULL;) {
         struct watch_table *watches = &worker_store(owner)->watches;
@@ -294,7 +294,6 @@ bool serving_step(struct worker *worker) {
         watch_release(watches, &worker_store(owner)->heap, watch);
     }
     worker->serving.needs_stop |= !is_served;
-    return !worker->serving.needs_stop;
 }
 
 void serving_ask_stop(struct worker *worker) {

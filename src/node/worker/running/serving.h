@@ -25,9 +25,9 @@ static inline bool serving_is_due(const struct worker *worker) {
     return locks_have_ready_keys(worker, worker->locks.usable);
 }
 
-/* Serves the ready keys of all usable stores. False: a stop must do it, and until then the worker
- * runs no request. */
-bool serving_step(struct worker *worker);
+/* Serves the ready keys of all usable stores. If a stop must do that, sets serving.needs_stop, and
+ * the worker runs no request until then. */
+void serving_step(struct worker *worker);
 /* Asks for that stop, after the tick has been appended. */
 void serving_ask_stop(struct worker *worker);
 

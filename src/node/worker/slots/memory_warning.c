@@ -16,8 +16,7 @@
  * storage can absorb that. */
 static bool is_oversized(const struct node *node, int64_t margin_part) {
     return node_is_over_memory_by(node, node->store_options->maxmemory / margin_part) &&
-           !shortage_can_compress(node) &&
-           (node_cold(node) == NULL || !(shortage_can_spill(node) || shortage_is_tolerated(node)));
+           !shortage_spares_keys(node);
 }
 
 /* Logs the warning for the node's role and policy, unless its condition was seen recently. */

@@ -8,9 +8,9 @@
  * Invariants
  *  1. Requests run in the order in which they arrived; the next one starts when the one before is
  *     done.
- *  2. Arguments point into `input` (or into blocks); `input` does not move while a request is
+ *  2. Arguments point into `input.bytes` (or into blocks), which does not move while a request is
  *     running.
- *  3. While is_away, home touches only: link, transport, is_away, is_mute, closes, deferred,
+ *  3. While is_away, home touches only: link, transport, is_away, client.is_mute, closes, deferred,
  *     has_missed_push, and what nobody else changes: the subscriptions, and a direct client's rate,
  *     user and names. Under a stop of all workers nobody has it, and all of it may be touched.
  *  4. A connection is freed by home only, when it is at home.

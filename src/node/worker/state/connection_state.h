@@ -44,21 +44,21 @@ enum connection_state {
     CONNECTION_DROPPED,    /* about to be freed */
 
     /* In the queue that the comment names. */
-    CONNECTION_READABLE,       /* queues.readable or read_backlog: has input to read */
-    CONNECTION_RUNNABLE,       /* queues.runnable or run_backlog: may have requests to execute */
-    CONNECTION_GROUPED,        /* queues.group: belongs to the batch that is being executed */
-    CONNECTION_HELD,           /* worker.parking: waits for a wake-up (parking.h) */
-    CONNECTION_SUSPENDED,      /* queues.suspended: waits for the end of CLIENT PAUSE */
-    CONNECTION_BLOCKED,        /* queues.blocked: waits for blocking_finish() */
-    CONNECTION_POLLING,        /* queues.lookers or awaiting: blocked on a condition */
-    CONNECTION_OVERDUE,        /* queues.overdue: blocked, and its timer has fired */
-    CONNECTION_LEAVING,        /* queues.leaving: goes to another worker after the tick's append */
-    CONNECTION_STOPPING,       /* queues.stopping: asks for a stop after the tick's append */
-    CONNECTION_STOP_QUEUED,    /* stop.waiting: waits for that stop */
-    CONNECTION_PARKING,        /* fetching.arrivals: has requested cold values in this tick */
-    CONNECTION_PARKED,         /* fetching.parked: waits for these values */
-    CONNECTION_DEPARTING,      /* forwarding.departing: sends requests after the tick's append */
-    CONNECTION_REMOTE_GATED,   /* forwarding.gated: its earlier replies wait for a quorum */
+    CONNECTION_READABLE,     /* queues.readable or read_backlog: has input to read */
+    CONNECTION_RUNNABLE,     /* queues.runnable or run_backlog: may have requests to execute */
+    CONNECTION_GROUPED,      /* queues.group: belongs to the batch that is being executed */
+    CONNECTION_HELD,         /* worker.parking: waits for a wake-up (parking.h) */
+    CONNECTION_SUSPENDED,    /* queues.suspended: waits for the end of CLIENT PAUSE */
+    CONNECTION_BLOCKED,      /* queues.blocked: waits for blocking_finish() */
+    CONNECTION_POLLING,      /* queues.lookers or awaiting: blocked on a condition */
+    CONNECTION_OVERDUE,      /* queues.overdue: blocked, and its timer or gate has ended the wait */
+    CONNECTION_LEAVING,      /* queues.leaving: goes to another worker after the tick's append */
+    CONNECTION_STOPPING,     /* queues.stopping: asks for a stop after the tick's append */
+    CONNECTION_STOP_QUEUED,  /* stop.waiting: waits for that stop */
+    CONNECTION_PARKING,      /* fetching.arrivals: has requested cold values in this tick */
+    CONNECTION_PARKED,       /* fetching.parked: waits for these values */
+    CONNECTION_DEPARTING,    /* forwarding.departing: sends requests after the tick's append */
+    CONNECTION_REMOTE_GATED, /* forwarding.gated: its earlier replies wait for a quorum */
     CONNECTION_REMOTE_WAITING, /* forwarding.waiting: waits for replies of other nodes */
     CONNECTION_REMOTE_PAUSED,  /* forwarding.paused: waits for a retry or a time limit */
     CONNECTION_REMOTE_BLOCKED, /* queues.blocked: its request has blocked on another node */

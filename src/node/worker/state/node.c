@@ -24,6 +24,11 @@ uint64_t node_constants_checksum(const struct node *node) {
     return crc64_add(0, span_of((const char *)node, offsetof(struct node, constants_checksum)));
 }
 
+bool node_constants_are_unchanged(const struct node *node) {
+    return atomic_load_explicit(&node->stop.started_workers, memory_order_relaxed) == 0 ||
+           node->constants_checksum == node_constants_checksum(node);
+}
+
 int node_disk_error(const struct node *node) {
     const struct node_state *state = node_state(node);
     int error = state->log == NULL || !state->log_gates ? 0 : oplog_error(state->log);
@@ -67,8 +72,6 @@ bool node_is_over_memory_by(const struct node *node, int64_t bytes) {
     int64_t limit = node->store_options->maxmemory;
     return limit != 0 && (int64_t)node_counted_memory(node) > limit + bytes;
 }
-
-/* ---- measuring ---- */
 
 uint64_t node_log_memory(const struct node *node) {
     uint64_t bytes = 0;
@@ -120,9 +123,4 @@ uint64_t node_hidden_bytes(const struct node *node) {
         bytes += atomic_load(&node->keyspace->stores[i]->compression->hidden_bytes);
     }
     return bytes;
-}
-
-bool node_constants_are_unchanged(const struct node *node) {
-    return atomic_load_explicit(&node->stop.started_workers, memory_order_relaxed) == 0 ||
-           node->constants_checksum == node_constants_checksum(node);
 }

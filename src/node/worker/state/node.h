@@ -136,7 +136,7 @@ struct node_state {
     int64_t loading_refuses_from_us;   /* monotonic clock: requests wait until then */
     struct cutting *cutting;           /* of the snapshot being taken, or NULL */
     struct digesting *digesting;       /* NULL: nobody compares */
-    const struct write_watch *watch;   /* of a running undo (gate.h), or NULL */
+    const struct write_watch *watch;   /* of a running undo (recording.h), or NULL */
     struct hot_tracking *hot_tracking; /* of the last HOTKEYS START, or NULL */
     atomic_bool active_expire_is_off;  /* DEBUG SET-ACTIVE-EXPIRE 0 */
 
@@ -292,7 +292,8 @@ struct node {
     struct key_holds *key_holds;   /* keys whose writes wait; NULL: none ever do */
     struct slot_load *slot_loads;  /* what clients cost in each slot; NULL: not counted */
     uint64_t client_id_base;       /* this process's client IDs count up from here: client_ids.h */
-    struct client_links links;     /* without read: there are none */
+    struct shared_blocks *shared_blocks; /* connection/shared_pushes.h */
+    struct client_links links;           /* without read: there are none */
 
     /* The server layer's functions. Any worker may call them, unless the comment names one. */
     /* With a cluster: asks for all that the queue's commands with RULE_CHANGES_MAP want, and
@@ -359,7 +360,6 @@ struct node {
     struct info_history *info_history; /* node/forwarding/info_history.h */
     struct stop stop;
     struct write_token write_token;
-    struct shared_blocks *shared_blocks; /* connection/shared_pushes.h */
     struct quorum quorum; /* what the replicas hold of the log; wakes those whose replies wait */
     atomic_bool log_is_awaited; /* progress_tell_reader() is to call log_grew */
     struct mutex memory_mutex;  /* taken by the worker that measures */

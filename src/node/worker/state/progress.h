@@ -3,7 +3,7 @@
  *
  * A worker asks for a wake-up before it tests its condition. Progress between the test and the
  * worker's sleep is therefore never missed. A request lasts until the next wake-up. Ticks without
- * progress skip the replies and commands that wait, so their number does not slow other clients.
+ * progress skip the replies and commands that wait. While the WAL grows, each tick tests them all.
  *
  * Thread: any.
  */
@@ -51,7 +51,7 @@ void progress_await_end(struct node *node);
 /* The log made progress: wakes the workers that wait for it. Any thread. */
 void progress_of_log(void *node);
 
-/* Quorum or log advanced: wakes the workers that wait for it. Any thread. */
+/* A replica has reported, or the read leases have changed: wakes the workers that wait for that. */
 void progress_of_quorum(void *node);
 
 #endif

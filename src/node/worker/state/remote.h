@@ -26,10 +26,10 @@ struct session;
 struct waiter;
 struct worker;
 
-/* ---- state in a connection ---- */
-
 /* Precedes a line of MONITOR in a tunnel, where the line travels as a push. */
 #define TUNNEL_RAN ">2\r\n+ran\r\n"
+
+/* ---- state in a connection ---- */
 
 /* The work on a request that needs several nodes. node/forwarding/README.md lists the kinds, each
  * of which embeds this structure. A connection has at most one operation, and begins no other

@@ -14,14 +14,14 @@ bool shortage_store_can_compress(const struct worker *owner);
 /* Whether compression is expected to free memory. Any node, and any worker. */
 bool shortage_can_compress(const struct node *node);
 
-/* The most excess that is tolerated: the largest string that a client may send by default. */
-#define SPILLING_EXCESS_BYTES_MAX ((int64_t)512 * 1024 * 1024)
-
 /* Whether the owner's store may still have values that can go to disk. */
 bool shortage_store_can_spill(const struct worker *owner);
 
 /* Whether spilling can free memory, now or after a wait. */
 bool shortage_can_spill(const struct node *node);
+
+/* The most excess that is tolerated: the largest string that a client may send by default. */
+#define SPILLING_EXCESS_BYTES_MAX ((int64_t)512 * 1024 * 1024)
 
 /* Whether maxmemory-policy has to leave an excess alone, because the excess is not data: the stores
  * take less than nine tenths of maxmemory. Evicting a cold key frees few bytes, so the buffer

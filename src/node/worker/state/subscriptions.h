@@ -12,8 +12,7 @@ enum pubsub_kind { PUBSUB_CHANNEL, PUBSUB_PATTERN, PUBSUB_SHARD_CHANNEL };
 
 #define PUBSUB_KINDS 3
 
-/* What one connection listens to. */
-/* Owner: pubsub. */
+/* What one connection listens to. Owner: pubsub. */
 struct subscriptions {
     struct list lists[PUBSUB_KINDS]; /* by connection_link */
     uint32_t counts[PUBSUB_KINDS];

@@ -44,9 +44,9 @@ struct tick_work {
 /* A round lasts until a tick starts without parked heavy writes, because all are being retried.
  * Owner: write_pacing. */
 struct worker_pacing {
-    uint64_t
-        check_position;  /* ticks check the backlog once worker.gate.appended reaches this offset */
-    uint64_t held_bytes; /* the size of the writes that were held in this round */
+    /* Ticks check the backlog once worker.gate.appended reaches this offset. */
+    uint64_t check_position;
+    uint64_t held_bytes;      /* the size of the writes that were held in this round */
     uint64_t last_held_bytes; /* the same for the previous round, during the first tick */
     uint64_t log_bytes;       /* the size of the round's first write that waits for the WAL, or 0 */
     bool awaits_sync;         /* only a sync can admit that write */

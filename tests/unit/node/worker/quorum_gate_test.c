@@ -8,6 +8,7 @@
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/request/blocked.h"
 #include "node/worker/running/delays.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/state/worker.h"
 #include "node/worker/tick/tick.h"
 #include "node/worker/tick/worker_setup.h"
@@ -86,6 +87,38 @@ START_TEST(a_reply_waits_until_so_many_members_hold_its_write) {
     peer_expect(&peer, "+OK\r\n");
     logged_free(&logged);
     close(peer.fd);
+}
+END_TEST
+
+START_TEST(held_replies_and_waits_are_examined_only_after_progress) {
+    struct logged logged;
+    logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
+    struct worker *worker = logged.workers->node.workers[0];
+    struct peer gated = peer_of_two(&logged);
+    struct peer waiting = peer_new(logged.workers, 0);
+    peer_say(&gated, "SET a 1\r\n");
+    peer_say(&waiting, "SET b 1\r\nWAIT 1 0\r\n");
+    settle(&logged);
+    logged_write(&logged);
+    loop_timer_stop(worker->loop, &worker->deadlines.timer);
+    settle(&logged);
+    peer_expect(&waiting, "+OK\r\n");
+
+    /* Both could be answered now, but the report does not reach the worker. */
+    ck_assert(atomic_exchange(&worker->progress.awaits_quorum, false));
+    follow(&logged);
+    settle(&logged);
+    peer_expect(&gated, "");
+    peer_expect(&waiting, "");
+
+    progress_await_quorum(worker);
+    progress_of_quorum(&logged.workers->node);
+    workers_tick(logged.workers, 0);
+    peer_expect(&gated, "+OK\r\n");
+    peer_expect(&waiting, ":1\r\n");
+    logged_free(&logged);
+    close(gated.fd);
+    close(waiting.fd);
 }
 END_TEST
 
@@ -999,6 +1032,7 @@ int main(void) {
         a_flush_that_is_answered_late_waits_for_its_quorum_all_the_same,
         a_read_that_changes_something_by_the_way_is_a_read,
         a_read_waits_for_both_quorums,
+        held_replies_and_waits_are_examined_only_after_progress,
         a_disconnected_client_does_not_wait_forever,
         a_half_close_abandons_a_blocking_command_but_not_earlier_replies,
         a_replica_confirms_no_read,
