@@ -36,6 +36,12 @@ void deadlines_add(struct worker *worker, int64_t due_us) {
     }
 }
 
+bool deadlines_are_due(const struct worker *worker) {
+    const struct worker_deadlines *deadlines = &worker->deadlines;
+    return deadlines->is_over ||
+           (loop_timer_is_running(&deadlines->timer) && deadlines->due_us <= clock_monotonic_us());
+}
+
 bool deadlines_end_tick(struct worker *worker) {
     const bool was_over = worker->deadlines.is_over;
     worker->deadlines.is_over = false;

@@ -19,6 +19,9 @@ int64_t deadline_us_in(int64_t timeout_ms);
 /* Something waits until then, or not at all with DEADLINE_NEVER. */
 void deadlines_add(struct worker *worker, int64_t due_us);
 
+/* Whether the first deadline has passed. The timer may fire up to DEADLINES_PERIOD_MS later. */
+bool deadlines_are_due(const struct worker *worker);
+
 /* Returns whether the timer has fired before this tick. Later deadlines must then be added
  * again. */
 bool deadlines_end_tick(struct worker *worker);

@@ -1,6 +1,7 @@
 #include "node/worker/state/progress.h"
 
 #include "base/io/clock.h"
+#include "node/worker/state/deadlines.h"
 #include "node/worker/state/worker.h"
 
 /* What was appended must be seen by a reader whose wish to be told is not seen here. */
@@ -64,7 +65,7 @@ void progress_begin_tick(struct worker *worker) {
     const bool has_advanced =
         atomic_load(&progress->has_advanced) && atomic_exchange(&progress->has_advanced, false);
     progress->is_new = has_advanced || position != progress->safe_position ||
-                       worker->deadlines.is_over || worker->housekeeping.is_due ||
+                       deadlines_are_due(worker) || worker->housekeeping.is_due ||
                        state->busy_error != NULL;
     progress->safe_position = position;
 }

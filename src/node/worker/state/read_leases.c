@@ -63,6 +63,7 @@ static void end_term(struct read_leases *leases) {
     atomic_store(&leases->until_ms, 0);
     atomic_store(&leases->told_watermark, 0);
     atomic_fetch_add(&leases->term, 1);
+    progress_of_quorum(leases->node); /* The replies of that term are due. */
 }
 
 /* ---- under a stop ---- */

@@ -13,6 +13,7 @@
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/request/blocked.h"
 #include "node/worker/state/connection_state.h"
+#include "node/worker/state/progress.h"
 #include "node/worker/store/recording.h"
 #include "node/worker/tick/worker_setup.h"
 #include "tests/unit/node/worker/logged.h"
@@ -313,6 +314,7 @@ static struct logged logged;
 /* Tells the replica that all holders have its log as it is now. */
 static void raise_watermark(void) {
     atomic_store(&cluster.read_leases->told_watermark, oplog_end_position(logged.oplog) + 1);
+    progress_of_quorum(&workers->node);
     workers_settle(workers);
 }
 

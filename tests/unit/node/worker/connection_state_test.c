@@ -73,7 +73,7 @@ START_TEST(a_client_that_is_closed_while_it_waits_leaves_its_queue) {
         const struct list *queue;
     } waits[] = {
         {"TAKE queue 0\r\n", CONNECTION_BLOCKED, &worker->queues.blocked},
-        {"WAIT 1 0\r\n", CONNECTION_POLLING, &worker->queues.lookers},
+        {"WAIT 1 0\r\n", CONNECTION_POLLING, &worker->queues.awaiting},
         {"CLIENT PAUSE 1000000 WRITE\r\nSET a 1\r\n", CONNECTION_SUSPENDED,
          &worker->queues.suspended},
     };

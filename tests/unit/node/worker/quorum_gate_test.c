@@ -30,7 +30,8 @@ static void settle(const struct logged *logged) {
 /* A replica's report, as its link makes it. */
 static void report(const struct logged *logged, uint32_t member, uint64_t written,
                    uint64_t synced) {
-    struct quorum_member state = {.is_connected = true, .written = written, .synced = synced};
+    struct quorum_member state = {
+        .is_connected = true, .written = written, .synced = synced, .applied = written};
     quorum_report(&logged->workers->node.quorum, member, &state);
 }
 

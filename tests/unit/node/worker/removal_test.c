@@ -582,13 +582,13 @@ START_TEST(slow_cycles_and_deletions_of_expiry_and_eviction_are_told_to_latency)
     removal_expire_step(worker);
     put(workers, "k%u", 1, 1);
     removal_expire_step(worker);
-    ck_assert_uint_eq(worker->tick.expire_us, 3000);
+    ck_assert_uint_eq(worker->work.expire_us, 3000);
     ck_assert_str_eq(told.text, "");
     /* With the monitor on, the clock is looked at for the key, too. */
     workers->options.latency_monitor_threshold = 3;
     put(workers, "k%u", 1, 1);
     removal_expire_step(worker);
-    ck_assert_uint_eq(worker->tick.expire_us, 12000);
+    ck_assert_uint_eq(worker->work.expire_us, 12000);
     ck_assert_str_eq(told.text, " expire-del:3 expire-cycle:9");
     told.text[0] = '\0';
     workers->options.latency_monitor_threshold = 4;
