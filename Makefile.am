@@ -58,6 +58,8 @@ src/base/hash/%.o src/base/lzf.o: TARN_CFLAGS += -fno-sanitize=thread
 src/base/hash/hash.o: TARN_CFLAGS += $(XXHASH_CFLAGS)
 # The linker's --wrap needs this file's symbols, and configure probes it without link-time optimization.
 src/base/interpreter/string_table.o: TARN_CFLAGS += $(NO_LTO_CFLAGS)
+# The ladder's `flatten` must end at this file. Across files it would inline most of the server, and link for minutes.
+src/node/worker/admission/admission.o: TARN_CFLAGS += $(NO_LTO_CFLAGS)
 
 # Tests. A program is one line in its folder's tests.am; its source is the same name with .c, and it
 # is linked with every layer, Check and hiredis.
