@@ -20,6 +20,7 @@ import cluster
 import cold
 import cold_data
 import cold_scale
+import commands
 import compare
 import compression_options
 import compression_rows
@@ -64,7 +65,7 @@ LOAD_CORE = 1
 LOAD_SECONDS_MAX = 600
 PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "collections": elements.run, "pauses": pauses.run, "reshard": reshard.reshard_run,
-    "overload": overload.run,
+    "overload": overload.run, "commands": commands.run,
     "access": access.run, "moves": moves.run, "leases": read_leases.run, "json": documents.run,
     "scripts": scripts.run, "streams": streams.run, "threads": threads.run,
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
@@ -196,10 +197,11 @@ def main():
     parser.add_argument("--rows", metavar="NAME,...",
                         help="run only these rows of collections, scripts, streams, threads, auto, model, undo, saving, "
                         "forwarding, transactions, pipelines, shipped, compare, misses, aging, neighbors, overload, "
-                        "compression, held, cold or cold-scale; a name may be a pattern")
+                        "commands, compression, held, cold or cold-scale; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="number of rounds for each row")
     parser.add_argument("--seconds", type=float, help="duration of each measurement")
-    parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick")
+    parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick; "
+                        "in commands, the number of elements of the large size")
     parser.add_argument("--value-bytes", metavar="N", type=int, default=saving.VALUE_BYTES,
                         help="size of each value in saving; from 16384 on, all values are equal (default: %(default)d)")
     parser.add_argument("--delay", metavar="MS", type=float, default=pipelines.DELAY_MS,
@@ -209,8 +211,8 @@ def main():
                         f"{cold_scale.MEMORY_MIB}mb), which load ten times as much data, and for aging (default: "
                         f"{aging.MEMORY_MIB}mb)")
     parser.add_argument("--output", metavar="DIRECTORY", default=os.path.join(TOP, "build", "benchmark"),
-                        help="where compare, misses, compression, aging and neighbors write raw results and charts "
-                        "(default: build/benchmark)")
+                        help="where compare, commands, misses, compression, aging and neighbors write raw results and "
+                        "charts (default: build/benchmark)")
     parser.add_argument("--profile", metavar="FILE",
                         help="profile Tarn with perf during the first run of the first row, and exit")
     group = parser.add_argument_group("threads (also named workers), auto, model")
