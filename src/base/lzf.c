@@ -148,8 +148,15 @@ size_t lzf_compress(struct span source, char *target, size_t room) {
 
 /* ---- expanding ---- */
 
-static void copy_back(char *target, size_t distance, size_t count) {
+/* Repeats the COUNT bytes that begin DISTANCE before the target. It may overwrite all of ROOM. */
+static void copy_back(char *target, size_t distance, size_t count, size_t room) {
     const char *from = target - distance;
+    if (distance >= sizeof(uint64_t) && count <= LITERALS_MAX && room >= LITERALS_MAX) {
+        for (size_t i = 0; i < count; i += sizeof(uint64_t)) {
+            memcpy(target + i, from + i, sizeof(uint64_t));
+        }
+        return;
+    }
     if (distance >= count) {
         memcpy(target, from, count);
         return;
@@ -173,7 +180,11 @@ bool lzf_expand(struct span source, char *target, size_t length) {
             if (count > source.length - at || count > length - made) {
                 return false;
             }
-            memcpy(target + made, bytes + at, count);
+            if (source.length - at >= LITERALS_MAX && length - made >= LITERALS_MAX) {
+                memcpy(target + made, bytes + at, LITERALS_MAX); /* A fixed size needs no call. */
+            } else {
+                memmove(target + made, bytes + at, count);
+            }
             at += count;
             made += count;
             continue;
@@ -191,7 +202,7 @@ bool lzf_expand(struct span source, char *target, size_t length) {
         if (distance > made || count > length - made) {
             return false;
         }
-        copy_back(target + made, distance, count);
+        copy_back(target + made, distance, count, length - made);
         made += count;
     }
     return made == length;

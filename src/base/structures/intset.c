@@ -2,6 +2,7 @@
 
 #include "base/assertion.h"
 #include "base/bytes.h"
+#include "base/structures/sorted_search.h"
 
 #define COUNT_PLACE 4
 
@@ -55,20 +56,43 @@ int64_t intset_get(const unsigned char *set, size_t index) {
     return load(set, width_of(set), index);
 }
 
+/* Maps numbers to unsigned keys in the same order. */
+static uint64_t key_of(int64_t number) {
+    return (uint64_t)number ^ UINT64_C(1) << 63;
+}
+
+static uint64_t key_of_16(const void *place) {
+    return key_of((int16_t)bytes_load_u16(place));
+}
+
+static uint64_t key_of_32(const void *place) {
+    return key_of((int32_t)bytes_load_u32(place));
+}
+
+static uint64_t key_of_64(const void *place) {
+    return key_of((int64_t)bytes_load_u64(place));
+}
+
+/* Numbers often arrive in rising order, so the last one is tried first. */
 bool intset_find(const unsigned char *set, int64_t number, size_t *index) {
-    size_t width = width_of(set);
-    size_t low = 0;
-    size_t high = intset_count(set);
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (load(set, width, middle) < number) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
+    const size_t width = width_of(set);
+    const struct sorted_records records = {
+        .first = set + INTSET_HEAD_BYTES, .count = intset_count(set), .record_bytes = width};
+    if (records.count == 0 || load(set, width, records.count - 1) < number) {
+        *index = records.count;
+        return false;
     }
-    *index = low;
-    return low < intset_count(set) && load(set, width, low) == number;
+    switch (width) {
+    case sizeof(int16_t):
+        *index = sorted_search(records, key_of_16, key_of(number));
+        break;
+    case sizeof(int32_t):
+        *index = sorted_search(records, key_of_32, key_of(number));
+        break;
+    default:
+        *index = sorted_search(records, key_of_64, key_of(number));
+    }
+    return load(set, width, *index) == number;
 }
 
 size_t intset_bytes_with(const unsigned char *set, int64_t number) {

@@ -39,73 +39,62 @@
 #define NUMBER_24_MIN (-(1 << 23))
 #define NUMBER_24_MAX ((1 << 23) - 1)
 
-#define PREFIX_BYTES_MAX 9 /* first byte and what it announces, the string's own bytes excepted */
 #define BACKWARDS_BYTES_MAX 5
+#define TWIN_FILTER_BITS 13 /* of an index into the filter */
 
-/* How an element is going to be written. */
+/* How an element is going to be written. The fields are whole words, which stay in registers. */
 struct plan {
-    unsigned char prefix[PREFIX_BYTES_MAX];
+    uint64_t first; /* the first byte */
+    uint64_t rest;  /* the other bytes of the prefix, little endian */
     size_t prefix_bytes;
     struct span string; /* empty for a number */
 };
 
-static size_t plan_body_bytes(const struct plan *plan) {
+static inline size_t plan_body_bytes(const struct plan *plan) {
     return plan->prefix_bytes + plan->string.length;
 }
 
-static struct plan plan_number(int64_t number) {
-    struct plan plan = {.string = {NULL, 0}};
-    unsigned char *prefix = plan.prefix;
-    uint64_t bits = (uint64_t)number;
+/* Chooses the shortest encoding of a number. */
+static inline struct plan plan_number(int64_t number) {
+    const uint64_t bits = (uint64_t)number;
     if (number >= 0 && number <= NUMBER_7_MAX) {
-        prefix[0] = (unsigned char)bits;
-        plan.prefix_bytes = 1;
-    } else if (number >= NUMBER_13_MIN && number <= NUMBER_13_MAX) {
-        prefix[0] = (unsigned char)(0xc0 | (bits >> 8 & 0x1f));
-        prefix[1] = (unsigned char)bits;
-        plan.prefix_bytes = 2;
-    } else if (number >= INT16_MIN && number <= INT16_MAX) {
-        prefix[0] = ENCODING_NUMBER_16;
-        bytes_store_u16(prefix + 1, (uint16_t)bits);
-        plan.prefix_bytes = 3;
-    } else if (number >= NUMBER_24_MIN && number <= NUMBER_24_MAX) {
-        prefix[0] = ENCODING_NUMBER_24;
-        bytes_store_u32(prefix + 1, (uint32_t)bits);
-        plan.prefix_bytes = 4;
-    } else if (number >= INT32_MIN && number <= INT32_MAX) {
-        prefix[0] = ENCODING_NUMBER_32;
-        bytes_store_u32(prefix + 1, (uint32_t)bits);
-        plan.prefix_bytes = 5;
-    } else {
-        prefix[0] = ENCODING_NUMBER_64;
-        bytes_store_u64(prefix + 1, bits);
-        plan.prefix_bytes = 9;
+        return (struct plan){.first = bits, .prefix_bytes = 1};
     }
-    return plan;
+    if (number >= NUMBER_13_MIN && number <= NUMBER_13_MAX) {
+        return (struct plan){.first = 0xc0 | (bits >> 8 & 0x1f), .rest = bits, .prefix_bytes = 2};
+    }
+    if (number >= INT16_MIN && number <= INT16_MAX) {
+        return (struct plan){.first = ENCODING_NUMBER_16, .rest = bits, .prefix_bytes = 3};
+    }
+    if (number >= NUMBER_24_MIN && number <= NUMBER_24_MAX) {
+        return (struct plan){.first = ENCODING_NUMBER_24, .rest = bits, .prefix_bytes = 4};
+    }
+    if (number >= INT32_MIN && number <= INT32_MAX) {
+        return (struct plan){.first = ENCODING_NUMBER_32, .rest = bits, .prefix_bytes = 5};
+    }
+    return (struct plan){.first = ENCODING_NUMBER_64, .rest = bits, .prefix_bytes = 9};
 }
 
-static struct plan plan_string(struct span text) {
-    struct plan plan = {.string = text};
-    if (text.length <= STRING_6_BYTES_MAX) {
-        plan.prefix[0] = (unsigned char)(0x80 | text.length);
-        plan.prefix_bytes = 1;
-    } else if (text.length <= STRING_12_BYTES_MAX) {
-        plan.prefix[0] = (unsigned char)(0xe0 | text.length >> 8);
-        plan.prefix[1] = (unsigned char)text.length;
-        plan.prefix_bytes = 2;
-    } else {
-        ASSERT(text.length <= UINT32_MAX);
-        plan.prefix[0] = ENCODING_STRING_32;
-        bytes_store_u32(plan.prefix + 1, (uint32_t)text.length);
-        plan.prefix_bytes = 5;
+/* Chooses the shortest encoding of a string's length. */
+static inline struct plan plan_string(struct span text) {
+    const size_t length = text.length;
+    if (length <= STRING_6_BYTES_MAX) {
+        return (struct plan){.first = 0x80 | length, .prefix_bytes = 1, .string = text};
     }
-    return plan;
+    if (length <= STRING_12_BYTES_MAX) {
+        return (struct plan){
+            .first = 0xe0 | length >> 8, .rest = length, .prefix_bytes = 2, .string = text};
+    }
+    ASSERT(length <= UINT32_MAX);
+    return (struct plan){
+        .first = ENCODING_STRING_32, .rest = length, .prefix_bytes = 5, .string = text};
 }
 
 /* Only the canonical text of a number becomes one, so that it reads back the same. */
-static struct plan plan_text(struct span text) {
+static inline __attribute__((always_inline)) struct plan plan_text(struct span text) {
     int64_t number;
-    return number_parse(text, &number) ? plan_number(number) : plan_string(text);
+    const bool may_be_number = text.length != 0 && text.bytes[0] <= '9';
+    return may_be_number && number_parse(text, &number) ? plan_number(number) : plan_string(text);
 }
 
 /* Bytes of the size behind a body of this size. (The limits are one less than seven bits a byte
@@ -178,7 +167,16 @@ static inline size_t body_bytes(const unsigned char *place) {
     return prefix_bytes(first);
 }
 
+/* Bytes of an element. A walk cannot take its next step before it has this result, so the common
+ * encodings take a branch and as few operations as possible. */
 static inline size_t element_bytes(const unsigned char *place) {
+    const size_t first = place[0];
+    if (LIKELY(first - 0x80 <= STRING_6_BYTES_MAX)) {
+        return first - 0x80 + 2;
+    }
+    if (first <= NUMBER_7_MAX) {
+        return 2;
+    }
     size_t body = body_bytes(place);
     return body + backwards_bytes(body);
 }
@@ -258,13 +256,26 @@ static void tail_move(unsigned char *pack, size_t from, size_t to) {
     bytes_store_u32(pack, (uint32_t)total_after);
 }
 
-static void plan_write(unsigned char *place, const struct plan *plan) {
-    memcpy(place, plan->prefix, plan->prefix_bytes);
-    if (plan->string.length != 0) {
-        memcpy(place + plan->prefix_bytes, plan->string.bytes, plan->string.length);
+/* Writes an element without the size behind it. */
+static inline void plan_write_body(unsigned char *place, const struct plan *plan) {
+    place[0] = (unsigned char)plan->first;
+    for (size_t i = 1; i < plan->prefix_bytes; i++) {
+        place[i] = (unsigned char)(plan->rest >> 8 * (i - 1));
     }
-    size_t body = plan_body_bytes(plan);
-    backwards_write(place + body, body);
+    bytes_copy_few((char *)place + plan->prefix_bytes, plan->string.bytes, plan->string.length);
+}
+
+/* Writes an element, and returns its size. */
+static inline __attribute__((always_inline)) size_t plan_write(unsigned char *place,
+                                                               const struct plan *plan) {
+    const size_t body = plan_body_bytes(plan);
+    plan_write_body(place, plan);
+    if (LIKELY(backwards_bytes(body) == 1)) {
+        place[body] = (unsigned char)body;
+    } else {
+        backwards_write(place + body, body);
+    }
+    return body + backwards_bytes(body);
 }
 
 static bool points_into(const unsigned char *pack, struct span text) {
@@ -370,6 +381,20 @@ bool listpack_integer(const unsigned char *pack, size_t position, int64_t *numbe
     return true;
 }
 
+bool listpack_take_integer(const unsigned char *pack, size_t *position, int64_t *number) {
+    const unsigned char *place = pack + *position;
+    if (LIKELY(*place <= NUMBER_7_MAX)) {
+        *number = *place;
+        *position = position_or_end(pack, *position + 2);
+        return true;
+    }
+    if (!listpack_integer(pack, *position, number)) {
+        return false;
+    }
+    *position = listpack_next(pack, *position);
+    return true;
+}
+
 /* The text as a number is worked out once. Most elements are short strings that differ in length or
  * last byte (fields of one hash tend to begin alike): they are told apart without a call. An
  * element that others wrote need not have its shortest form, so its content decides, not its
@@ -412,15 +437,35 @@ size_t listpack_find(const unsigned char *pack, size_t position, struct span tex
     }
 }
 
+/* Returns a hash of all bytes of a text. Its high bits are the good ones. */
+static uint64_t twin_hash(struct span text) {
+    const uint64_t factor = UINT64_C(0x9e3779b97f4a7c15);
+    uint64_t hash = text.length;
+    size_t at = 0;
+    for (; at + sizeof(hash) <= text.length; at += sizeof(hash)) {
+        hash = (hash >> 32 ^ hash ^ bytes_load_u64(text.bytes + at)) * factor;
+    }
+    for (; at < text.length; at++) {
+        hash = (hash ^ (unsigned char)text.bytes[at]) * factor;
+    }
+    return (hash >> 32 ^ hash) * factor;
+}
+
+/* The pack is searched only for elements whose bit in a Bloom filter is already set. */
 bool listpack_has_twins(const unsigned char *pack, uint32_t skip) {
+    uint64_t filter[((size_t)1 << TWIN_FILTER_BITS) / 64] = {0};
     for (size_t position = listpack_first(pack); position != LISTPACK_END;) {
         char scratch[LISTPACK_NUMBER_TEXT_MAX];
-        struct span text = listpack_text(pack, position, scratch);
+        const struct span text = listpack_text(pack, position, scratch);
+        const uint64_t index = twin_hash(text) >> (64 - TWIN_FILTER_BITS);
+        const uint64_t bit = UINT64_C(1) << index % 64;
+        if ((filter[index / 64] & bit) != 0 &&
+            listpack_find(pack, listpack_first(pack), text, skip) != position) {
+            return true;
+        }
+        filter[index / 64] |= bit;
         for (uint32_t i = 0; i <= skip && position != LISTPACK_END; i++) {
             position = listpack_next(pack, position);
-        }
-        if (listpack_find(pack, position, text, skip) != LISTPACK_END) {
-            return true;
         }
     }
     return false;
@@ -473,6 +518,39 @@ size_t listpack_delete(unsigned char *pack, size_t position, size_t count) {
     return position_or_end(pack, position);
 }
 
+void listpack_writer_open(struct listpack_writer *writer) {
+    buffer_clear(&writer->bytes);
+    buffer_reserve(&writer->bytes, HEADER_BYTES);
+    buffer_commit(&writer->bytes, HEADER_BYTES);
+    writer->count = 0;
+}
+
+static inline __attribute__((always_inline)) void writer_add(struct listpack_writer *writer,
+                                                             const struct plan *plan) {
+    char *place = buffer_reserve(&writer->bytes, plan_body_bytes(plan) + BACKWARDS_BYTES_MAX);
+    buffer_commit(&writer->bytes, plan_write((unsigned char *)place, plan));
+    writer->count++;
+}
+
+void listpack_writer_add(struct listpack_writer *writer, struct span text) {
+    const struct plan plan = plan_text(text);
+    writer_add(writer, &plan);
+}
+
+void listpack_writer_add_number(struct listpack_writer *writer, int64_t number) {
+    const struct plan plan = plan_number(number);
+    writer_add(writer, &plan);
+}
+
+struct span listpack_writer_finish(struct listpack_writer *writer) {
+    buffer_append_byte(&writer->bytes, (char)ENCODING_END);
+    ASSERT(writer->bytes.length <= UINT32_MAX);
+    bytes_store_u32(writer->bytes.bytes, (uint32_t)writer->bytes.length);
+    bytes_store_u16(writer->bytes.bytes + COUNT_PLACE,
+                    (uint16_t)(writer->count < COUNT_UNKNOWN ? writer->count : COUNT_UNKNOWN));
+    return buffer_span(&writer->bytes);
+}
+
 size_t listpack_body_bytes(struct span text) {
     struct plan plan = plan_text(text);
     return plan_body_bytes(&plan);
@@ -480,10 +558,7 @@ size_t listpack_body_bytes(struct span text) {
 
 void listpack_body_write(unsigned char *place, struct span text) {
     struct plan plan = plan_text(text);
-    memcpy(place, plan.prefix, plan.prefix_bytes);
-    if (plan.string.length != 0) {
-        memcpy(place + plan.prefix_bytes, plan.string.bytes, plan.string.length);
-    }
+    plan_write_body(place, &plan);
 }
 
 size_t listpack_bodies_bytes(const unsigned char *bodies, size_t count) {
@@ -584,6 +659,9 @@ static size_t element_check(const unsigned char *place, size_t size) {
     size_t backwards = backwards_bytes(body);
     if (backwards > size - body) {
         return 0;
+    }
+    if (LIKELY(backwards == 1)) {
+        return place[body] == body ? body + 1 : 0;
     }
     unsigned char expected[BACKWARDS_BYTES_MAX];
     backwards_write(expected, body);

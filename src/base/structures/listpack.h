@@ -22,6 +22,7 @@
 #ifndef TARN_STRUCTURES_LISTPACK_H
 #define TARN_STRUCTURES_LISTPACK_H
 
+#include "base/buffer.h"
 #include "base/span.h"
 
 #include <stdint.h>
@@ -49,6 +50,8 @@ size_t listpack_seek(const unsigned char *pack, int64_t index);
 struct span listpack_text(const unsigned char *pack, size_t position, char *scratch);
 /* True if the element is kept as a number; *number is it. */
 bool listpack_integer(const unsigned char *pack, size_t position, int64_t *number);
+/* The same, and if it is a number, advances *position to the next element. */
+bool listpack_take_integer(const unsigned char *pack, size_t *position, int64_t *number);
 /* The first element from position on whose text is `text`, looking at every (skip + 1)th only. */
 size_t listpack_find(const unsigned char *pack, size_t position, struct span text, uint32_t skip);
 /* Two of these elements are alike: each (skip + 1)th. */
@@ -67,6 +70,21 @@ size_t listpack_insert(unsigned char *pack, size_t position, struct span text);
 void listpack_replace(unsigned char *pack, size_t position, struct span text);
 /* Removes count elements from position on. Answers the position that follows, or LISTPACK_END. */
 size_t listpack_delete(unsigned char *pack, size_t position, size_t count);
+
+/* ---- writing a whole pack ---- */
+
+/* Appends elements faster than listpack_insert(). `bytes` is BUFFER_EMPTY at first, and the caller
+ * frees it. A writer can be opened again for another pack. */
+struct listpack_writer {
+    struct buffer bytes;
+    size_t count;
+};
+
+void listpack_writer_open(struct listpack_writer *writer);
+void listpack_writer_add(struct listpack_writer *writer, struct span text);
+void listpack_writer_add_number(struct listpack_writer *writer, int64_t number);
+/* Returns the pack, which is in the writer's buffer. */
+struct span listpack_writer_finish(struct listpack_writer *writer);
 
 /* ---- bodies ----
  * A body is an element without the size behind it. A run of bodies can only be read forwards.

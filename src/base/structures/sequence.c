@@ -1,5 +1,6 @@
 #include "base/structures/sequence_node.h"
 
+#include "base/structures/sorted_search.h"
 #include "base/units.h"
 
 /* ---- references ---- */
@@ -167,17 +168,16 @@ static bool is_before(const struct sequence_node *node, const struct sequence_ki
     return order > 0 || (order == 0 && sought->element != NULL);
 }
 
-/* The last child with a lower hint, or the first one. The search has no branch that depends on the
- * hints, since the processor would guess half of them wrong. */
-static unsigned find_hint(const struct sequence_node *node, uint64_t hint) {
-    const struct sequence_child *children = node_children(node);
-    unsigned low = 0;
-    for (unsigned left = node->count; left > 1;) {
-        unsigned half = left / 2;
-        low += children[low + half].hint < hint ? half : 0;
-        left -= half;
-    }
-    return low;
+static uint64_t hint_of_child(const void *child) {
+    return ((const struct sequence_child *)child)->hint;
+}
+
+/* Returns the last child with a lower hint, or the first one. */
+static inline unsigned find_hint(const struct sequence_node *node, uint64_t hint) {
+    const struct sorted_records others = {.first = node_children(node) + 1,
+                                          .count = node->count - 1U,
+                                          .record_bytes = sizeof(struct sequence_child)};
+    return (unsigned)sorted_search(others, hint_of_child, hint);
 }
 
 /* The last child whose first element is before what is sought, or the first one: there, or at its
@@ -226,32 +226,46 @@ static struct span leaf_element(const struct sequence_node *leaf, const struct s
     return span_of(leaf->bytes + index * kind->element_bytes, kind->element_bytes);
 }
 
-/* Elements of a fixed size. A comparison may wait for memory: so the leaf is divided into several
- * parts at a time, and the waits for their ends overlap. */
+/* Evenly spaced elements of a leaf. */
+struct probes {
+    uint32_t first;
+    uint32_t step;
+    uint32_t count;
+};
+
+/* Returns how many of the probes are before what is sought. No branch depends on the
+ * comparisons, because it would be mispredicted half of the time. */
+static inline uint32_t count_before(const struct sequence_node *leaf,
+                                    const struct sequence_kind *kind,
+                                    const struct sequence_sought *sought, struct probes probes) {
+    uint32_t before = 0;
+    for (uint32_t left = probes.count; left != 0; left /= 2) {
+        const uint32_t index = probes.first + (before + left / 2) * probes.step;
+        const bool is_earlier =
+            sought->compare(sought->context, leaf_element(leaf, kind, index)) > 0;
+        before += (left - left / 2) & -(uint32_t)is_earlier;
+    }
+    return before;
+}
+
+/* Searches a leaf with elements of a fixed size. If a comparison may wait for memory, the leaf is
+ * divided into several parts at a time, so that the waits for their last elements overlap. */
 static uint64_t search_leaf(const struct sequence_node *leaf, const struct sequence_kind *kind,
                             const struct sequence_sought *sought) {
+    if (kind->fetch == NULL) {
+        return count_before(leaf, kind, sought, (struct probes){.step = 1, .count = leaf->count});
+    }
     uint32_t low = 0;
     uint32_t high = leaf->count;
     while (low < high) {
-        uint32_t step = (high - low + PROBES - 1) / PROBES;
-        for (uint32_t i = low + step - 1; kind->fetch != NULL && i < high; i += step) {
+        const uint32_t step = (high - low + PROBES - 1) / PROBES;
+        /* A shorter rest may follow the last part. */
+        struct probes ends = {.first = low + step - 1, .step = step, .count = 0};
+        for (uint32_t i = ends.first; i < high; i += step, ends.count++) {
             kind->fetch(leaf_element(leaf, kind, i));
         }
-        /* The parts that end before what is sought; behind the last one may be a shorter rest. */
-        uint32_t parts = (high - low) / step;
-        uint32_t first = 0;
-        uint32_t end = parts;
-        while (first < end) {
-            uint32_t middle = (first + end) / 2;
-            uint32_t last = low + (middle + 1) * step - 1;
-            if (sought->compare(sought->context, leaf_element(leaf, kind, last)) > 0) {
-                first = middle + 1;
-            } else {
-                end = middle;
-            }
-        }
-        high = first == parts ? high : low + (first + 1) * step - 1;
-        low += first * step;
+        low += count_before(leaf, kind, sought, ends) * step;
+        high = low + step - 1 < high ? low + step - 1 : high;
     }
     return low;
 }
@@ -292,22 +306,54 @@ static uint64_t find_in_leaf(const struct sequence_node *leaf, const struct sequ
     return leaf->count;
 }
 
-/* The leaf where the element stands, or at its end; *before becomes the count of elements before
- * the leaf. */
-static const struct sequence_node *descend(const struct sequence_node *node,
+/* Returns the number of elements in the children before the chosen one, counted from the nearer
+ * end. `count` is the number of elements in the node. */
+static inline uint64_t count_in_earlier(const struct sequence_node *node, unsigned chosen,
+                                        uint64_t count) {
+    const struct sequence_child *children = node_children(node);
+    const bool is_near_front = chosen <= node->count / 2U;
+    const unsigned end = is_near_front ? chosen : node->count;
+    uint64_t sum = 0;
+    for (unsigned i = is_near_front ? 0 : chosen; i < end; i++) {
+        sum += children[i].count;
+    }
+    return is_near_front ? sum : count - sum;
+}
+
+/* Returns the leaf in which the element is, or at whose end it belongs. Sets *before to the number
+ * of elements before that leaf. */
+static const struct sequence_node *descend(const struct sequence *sequence,
                                            const struct sequence_kind *kind,
                                            const struct sequence_sought *sought, uint64_t *before) {
-    uint64_t count = 0;
-    while (node->level != 0) {
-        unsigned chosen = find_child(node, kind, sought);
-        const struct sequence_child *children = node_children(node);
-        node = step_down(node, chosen);
-        for (unsigned i = 0; i < chosen; i++) {
-            count += children[i].count;
-        }
+    const struct sequence_node *node = sequence->root;
+    *before = 0;
+    for (uint64_t count = sequence->count; node->level != 0;) {
+        const unsigned chosen = find_child(node, kind, sought);
+        const struct sequence_node *child = step_down(node, chosen);
+        *before += count_in_earlier(node, chosen, count);
+        count = node_children(node)[chosen].count;
+        node = child;
     }
-    *before = count;
     return node;
+}
+
+struct sequence_rest sequence_find_leaf(const struct sequence *sequence, uint64_t hint,
+                                        uint64_t *first) {
+    const struct sequence_node *node = sequence->root;
+    uint64_t before = 0;
+    for (uint64_t count = sequence->count; node != NULL && node->level != 0;) {
+        const struct sequence_child *children = node_children(node);
+        unsigned chosen = find_hint(node, hint);
+        chosen += chosen + 1U < node->count && children[chosen + 1].hint == hint;
+        before += first != NULL ? count_in_earlier(node, chosen, count) : 0;
+        count = children[chosen].count;
+        node = step_down(node, chosen);
+    }
+    if (first != NULL) {
+        *first = before;
+    }
+    return node == NULL ? (struct sequence_rest){.count = 0}
+                        : (struct sequence_rest){.count = node->count, .bytes = node->bytes};
 }
 
 uint64_t sequence_find(const struct sequence *sequence, const struct sequence_kind *kind,
@@ -316,7 +362,7 @@ uint64_t sequence_find(const struct sequence *sequence, const struct sequence_ki
         return 0;
     }
     uint64_t before;
-    const struct sequence_node *leaf = descend(sequence->root, kind, sought, &before);
+    const struct sequence_node *leaf = descend(sequence, kind, sought, &before);
     return before + find_in_leaf(leaf, kind, sought);
 }
 
@@ -327,7 +373,7 @@ bool sequence_find_equal(const struct sequence *sequence, const struct sequence_
         return false;
     }
     uint64_t before;
-    const struct sequence_node *leaf = descend(sequence->root, kind, sought, &before);
+    const struct sequence_node *leaf = descend(sequence, kind, sought, &before);
     uint64_t place = find_in_leaf(leaf, kind, sought);
     *index = before + place;
     if (*index == sequence->count) {
@@ -362,19 +408,27 @@ static size_t leaf_content_bytes(const struct sequence_node *leaf) {
     return bytes;
 }
 
-size_t sequence_bytes_within(const struct sequence *sequence, uint16_t leaves) {
-    const struct sequence_node *root = sequence->root;
-    if (root == NULL || root->level == 0) {
-        return root == NULL ? 0 : leaf_content_bytes(root);
-    }
-    if (root->level != 1 || root->count > leaves) {
-        return SIZE_MAX;
+/* Recursion is as deep as the tree. */
+static size_t content_bytes(const struct sequence_node *node) {
+    if (node->level == 0) {
+        return leaf_content_bytes(node);
     }
     size_t bytes = 0;
-    for (uint16_t i = 0; i < root->count; i++) {
-        bytes += leaf_content_bytes(node_children(root)[i].node);
+    for (uint16_t i = 0; i < node->count; i++) {
+        bytes += content_bytes(node_children(node)[i].node);
     }
     return bytes;
+}
+
+size_t sequence_bytes(const struct sequence *sequence) {
+    return sequence->root == NULL ? 0 : content_bytes(sequence->root);
+}
+
+size_t sequence_bytes_within(const struct sequence *sequence, uint16_t leaves) {
+    const struct sequence_node *root = sequence->root;
+    const bool has_more =
+        root != NULL && root->level != 0 && (root->level != 1 || root->count > leaves);
+    return has_more ? SIZE_MAX : sequence_bytes(sequence);
 }
 
 /* ---- memory ---- */

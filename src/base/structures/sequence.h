@@ -75,6 +75,10 @@ struct sequence_element {
  * a long string, and nothing has changed. */
 bool sequence_insert(struct sequence *sequence, struct sequence_context *context, uint64_t index,
                      const struct sequence_element *element);
+/* Inserts strings at the end, faster than one at a time. The kind has no fixed size. Returns false
+ * if there is no memory for a long string; the strings before it are in the sequence then. */
+bool sequence_append(struct sequence *sequence, struct sequence_context *context,
+                     const struct span *strings, size_t count);
 /* Removes so many elements. Nodes of which nothing stays go to `removed`, for sequence_free(), so
  * that this takes the same time for ten million elements as for ten; NULL frees them at once.
  * `removed` is empty before: it has room for what one call removes. */
@@ -151,12 +155,19 @@ uint64_t sequence_find(const struct sequence *sequence, const struct sequence_ki
 /* The same; true: the element there is what is sought. */
 bool sequence_find_equal(const struct sequence *sequence, const struct sequence_kind *kind,
                          const struct sequence_sought *sought, uint64_t *index);
+/* For a sequence whose elements all have different hints. Returns the leaf in which the element
+ * with this hint is, or would be inserted. Unless `first` is NULL, sets it to the index of the
+ * leaf's first element. */
+struct sequence_rest sequence_find_leaf(const struct sequence *sequence, uint64_t hint,
+                                        uint64_t *first);
 
 /* Has the leaf fetched into the cache where an element with this hint is, or is to be: for a search
  * that comes soon. */
 void sequence_fetch(const struct sequence *sequence, uint64_t hint);
 
-/* Bytes of all elements with their lengths; SIZE_MAX: there are more leaves than so many. */
+/* Returns the size of all elements with their lengths. Visits each leaf. */
+size_t sequence_bytes(const struct sequence *sequence);
+/* The same, or SIZE_MAX if there are more leaves than so many. */
 size_t sequence_bytes_within(const struct sequence *sequence, uint16_t leaves);
 /* Memory of all nodes and blocks, estimated from as many leaves; 0: from all. */
 size_t sequence_memory_bytes(const struct sequence *sequence, size_t samples);

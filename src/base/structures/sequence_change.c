@@ -1,6 +1,7 @@
 #include "base/structures/sequence_node.h"
 
 #include "base/assertion.h"
+#include "base/bytes.h"
 
 /* A leaf that has become emptier than a quarter joins a neighbour, if both leave a quarter free. */
 #define SPARSE_PARTS 4
@@ -338,6 +339,67 @@ bool sequence_insert(struct sequence *sequence, struct sequence_context *context
         node_children(top)[1] = more;
         top->count = 2;
         sequence->root = top;
+    }
+    return true;
+}
+
+/* Appends short strings to the leaf for as long as they fit. Returns their number. */
+static size_t append_to_leaf(const struct sequence_context *context, struct sequence_child *child,
+                             const struct span *strings, size_t count) {
+    struct sequence_node *leaf = child->node;
+    const size_t leaf_bytes = context->kind->leaf_bytes;
+    size_t used = leaf->used;
+    size_t taken = 0;
+    for (; taken < count; taken++) {
+        const size_t length = strings[taken].length;
+        if (length > SEQUENCE_SHORT_MAX || length + LENGTH_BYTES_MAX > leaf_bytes / 2 ||
+            used + 1 + length > leaf_bytes) {
+            break;
+        }
+        used += 1 + length;
+    }
+    if (used > leaf->capacity) {
+        leaf = node_resize(context, leaf, leaf_room(context, used));
+        child->node = leaf;
+    }
+    char *at = leaf->bytes + leaf->used;
+    for (size_t i = 0; i < taken; i++) {
+        leaf->last = (uint16_t)(at - leaf->bytes);
+        *at = (char)strings[i].length;
+        bytes_copy_few(at + 1, strings[i].bytes, strings[i].length);
+        at += 1 + strings[i].length;
+    }
+    leaf->used = (uint16_t)used;
+    leaf->count = (uint16_t)(leaf->count + taken);
+    return taken;
+}
+
+/* The same for the last leaf below the child. Recursion is as deep as the tree. */
+static size_t append_in(struct sequence_context *context, struct sequence_child *child,
+                        const struct span *strings, size_t count) {
+    const struct sequence_node *node = own(context, child);
+    const size_t taken =
+        node->level == 0
+            ? append_to_leaf(context, child, strings, count)
+            : append_in(context, &node_children(node)[node->count - 1], strings, count);
+    child->count += taken;
+    return taken;
+}
+
+bool sequence_append(struct sequence *sequence, struct sequence_context *context,
+                     const struct span *strings, size_t count) {
+    ASSERT(context->kind->element_bytes == 0);
+    for (size_t done = 0; done < count; done++) {
+        if (sequence->root != NULL) {
+            struct sequence_child root = {.node = sequence->root, .count = sequence->count};
+            done += append_in(context, &root, strings + done, count - done);
+            *sequence = (struct sequence){.root = root.node, .count = root.count};
+        }
+        /* The next string is long, or begins a leaf. */
+        if (done < count && !sequence_insert(sequence, context, sequence->count,
+                                             &(struct sequence_element){.bytes = strings[done]})) {
+            return false;
+        }
     }
     return true;
 }

@@ -495,6 +495,53 @@ START_TEST(listpack_does_what_an_array_of_strings_does) {
 }
 END_TEST
 
+START_TEST(listpack_writer_makes_the_same_bytes_as_insertions) {
+    static char letters[5000];
+    memset(letters, 'x', sizeof(letters));
+    struct listpack_writer writer = {.bytes = BUFFER_EMPTY};
+    listpack_writer_open(&writer);
+    listpack_init(pack);
+    for (size_t length = 0; length < sizeof(letters); length += 1 + length / 130 * 100) {
+        listpack_writer_add(&writer, span_of(letters, length));
+        listpack_insert(pack, LISTPACK_END, span_of(letters, length));
+    }
+    /* More elements than the header can count, with numbers of every width. */
+    for (unsigned i = 0; i < 66000; i++) {
+        const int64_t number = (i % 2 == 0 ? INT64_MAX : INT64_MIN) >> i / 2 % 64;
+        char text[NUMBER_TEXT_BYTES_MAX];
+        listpack_writer_add_number(&writer, number);
+        size_t position =
+            listpack_insert(pack, LISTPACK_END, span_of(text, number_format(text, number)));
+        int64_t taken;
+        if (!listpack_take_integer(pack, &position, &taken) || taken != number ||
+            position != LISTPACK_END) {
+            ck_abort_msg("%" PRId64 " is not read back", number);
+        }
+    }
+    ck_assert(span_equal(listpack_writer_finish(&writer), span_of(pack, listpack_bytes(pack))));
+    buffer_free(&writer.bytes);
+}
+END_TEST
+
+START_TEST(listpack_has_twins_only_if_two_names_are_equal) {
+    /* So many names share bits of the filter. */
+    enum { NAMES = 1000 };
+    char text[NUMBER_TEXT_BYTES_MAX];
+    listpack_init(pack);
+    for (int64_t i = 0; i < NAMES; i++) {
+        listpack_insert(pack, LISTPACK_END, span_of(text, number_format(text, i * i * i)));
+        listpack_insert(pack, LISTPACK_END, span_of_string("value"));
+    }
+    ck_assert(!listpack_has_twins(pack, 1));
+    ck_assert(listpack_has_twins(pack, 0));
+    for (int64_t i = 0; i < NAMES - 1; i += 37) {
+        listpack_replace(pack, listpack_seek(pack, -2),
+                         span_of(text, number_format(text, i * i * i)));
+        ck_assert(listpack_has_twins(pack, 1));
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         listpack_stores_numbers_in_the_bytes_of_redis,
@@ -511,6 +558,8 @@ int main(void) {
         listpack_count_beyond_sixteen_bits_is_found_by_walking,
         listpack_is_valid_refuses_each_kind_of_damage,
         listpack_does_what_an_array_of_strings_does,
+        listpack_writer_makes_the_same_bytes_as_insertions,
+        listpack_has_twins_only_if_two_names_are_equal,
     };
     return unit_run(unit_suite("listpack", tests, UNIT_COUNT(tests)));
 }

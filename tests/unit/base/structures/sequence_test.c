@@ -3,6 +3,7 @@
 #include "base/compare.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "base/structures/sorted_search.h"
 
 #include "tests/unit/unit.h"
 
@@ -209,6 +210,65 @@ START_TEST(sequence_that_is_held_stays_what_it_was) {
 }
 END_TEST
 
+/* Appends up to 200 elements in one call. */
+static void append_some(struct fixture *fixture) {
+    enum { MOST = 200 };
+    static char bytes[MOST][NUMBER_BYTES + LONGEST_BYTES];
+    struct span spans[MOST];
+    const size_t count = random_below(&fixture->random, MOST + 1);
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t number = random_below(&fixture->random, 100000);
+        spans[i] = element_of(fixture->context.kind, number, bytes[i]);
+        fixture->model.numbers[fixture->model.count++] = number;
+    }
+    REQUIRE(sequence_append(&fixture->sequence, &fixture->context, spans, count));
+}
+
+START_TEST(sequence_appends_many_strings_without_changing_a_held_copy) {
+    struct fixture fixture;
+    fixture_open(&fixture, kinds[_i], 30000);
+    for (int round = 0; round < 100; round++) {
+        struct sequence held = sequence_hold(&fixture.sequence);
+        const struct model before = fixture.model;
+        append_some(&fixture);
+        check(&fixture, &held, &before);
+        free_all(&fixture, &held);
+        /* Removing the last element relies on the offset that the leaf keeps. */
+        if (fixture.model.count > 0) {
+            remove_some(&fixture, fixture.model.count - 1, 1);
+        }
+        check(&fixture, &fixture.sequence, &fixture.model);
+    }
+    size_t bytes = 0;
+    for (uint64_t i = 0; i < fixture.model.count; i++) {
+        bytes += length_of(kinds[_i], fixture.model.numbers[i]);
+    }
+    ck_assert_uint_ge(sequence_bytes(&fixture.sequence), bytes + fixture.model.count);
+    ck_assert_uint_le(sequence_bytes(&fixture.sequence), bytes + 2 * fixture.model.count);
+    fixture_close(&fixture);
+}
+END_TEST
+
+static uint64_t first_word(const void *record) {
+    return *(const uint64_t *)record;
+}
+
+START_TEST(sorted_search_counts_the_lower_keys_at_every_size) {
+    enum { MOST = 140 };
+    uint64_t records[MOST][2];
+    for (uint64_t i = 0; i < MOST; i++) {
+        records[i][0] = i / 2; /* each key twice */
+    }
+    for (size_t count = 0; count <= MOST; count++) {
+        const struct sorted_records array = {
+            .first = records, .count = count, .record_bytes = sizeof(records[0])};
+        for (uint64_t key = 0; key <= MOST; key++) {
+            REQUIRE(sorted_search(array, first_word, key) == (2 * key < count ? 2 * key : count));
+        }
+    }
+}
+END_TEST
+
 static int compare(const void *context, struct span element) {
     uint64_t sought = *(const uint64_t *)context;
     uint64_t number = number_of(element);
@@ -321,6 +381,8 @@ int main(void) {
     tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
     tcase_add_loop_test(tcase, sequence_is_an_array_under_random_changes, 0, UNIT_COUNT(kinds));
     tcase_add_loop_test(tcase, sequence_that_is_held_stays_what_it_was, 0, UNIT_COUNT(kinds));
+    tcase_add_loop_test(tcase, sequence_appends_many_strings_without_changing_a_held_copy, 0, 2);
+    tcase_add_test(tcase, sorted_search_counts_the_lower_keys_at_every_size);
     tcase_add_loop_test(tcase, sequence_with_an_order_finds_the_first_that_is_not_before, 0, 2);
     tcase_add_loop_test(tcase, sequence_filled_at_one_end_wastes_little, 0, 2);
     tcase_add_test(tcase, sequence_removes_all_but_the_ends_without_freeing_them);
