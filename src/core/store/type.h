@@ -70,14 +70,13 @@ struct type {
                      element_visit *visit, void *context);
     /* Any element, each with about the same chance; likewise. */
     void (*random)(const struct entry *entry, struct random *random, struct element *element);
-    /* Appends the payload of core/store/payload/value_codec.h in pieces, with positions as for a
-     * walk. An element takes no more than its bytes and 2 * RDB_STRING_MORE_BYTES_MAX. */
+    /* Appends the payload of core/store/payload/value_codec.h in pieces. The first position is 0,
+     * and so is the one after the last piece. An element takes no more than its bytes and
+     * 2 * RDB_STRING_MORE_BYTES_MAX, unless the type has `encoded_bytes_max`. */
     uint64_t (*encode)(const struct entry *entry, uint64_t position, bool compresses,
                        struct buffer *payload);
-    /* The most bytes that `encode` needs, if the elements do not tell; otherwise NULL. */
+    /* The most bytes that `encode` needs, or NULL if a walk over the elements tells. */
     size_t (*encoded_bytes_max)(const struct entry *entry);
-    /* An element's value is many strings: it may take twice its bytes, and as much more. */
-    bool has_packed_strings;
     /* The payload of a large collection whose elements come one by one: this type byte, what all
      * have at the front, a count, and so many elements as encode_element() appends them. 0: there
      * is no such form; then it has to be in memory as a whole for an RDB file. */

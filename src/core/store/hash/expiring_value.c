@@ -1,6 +1,7 @@
 #include "core/store/hash/expiring_value.h"
 
 #include "base/bytes.h"
+#include "base/memory.h"
 #include "base/relocation.h"
 #include "base/structures/sequence.h"
 #include "core/store/entry_pack.h"
@@ -16,6 +17,8 @@
 /* A random field is drawn so many times at most. If all of these have expired, the others are
  * counted. */
 #define DRAWS_MAX 1000
+/* Enough for the values of a pack with the default limits. */
+#define STAMPED_BYTES_USUAL 128
 
 struct large_expiring {
     struct table *fields; /* NULL: a cut has it */
@@ -39,10 +42,9 @@ struct timed_value stamp_read(struct span stamped) {
     if (stamped.length != 0 && bytes[0] == NO_STAMP) {
         timed.value = span_of(stamped.bytes + 1, stamped.length - 1);
     } else if (stamped.length >= STAMP_BYTES_MAX) {
-        timed.expiry_ms = 0;
-        for (int i = 0; i < STAMP_BYTES_MAX; i++) {
-            timed.expiry_ms = timed.expiry_ms << 8 | bytes[i];
-        }
+        _Static_assert(STAMP_BYTES_MAX == sizeof(uint32_t) + sizeof(uint16_t), "two loads");
+        timed.expiry_ms = (int64_t)__builtin_bswap32(bytes_load_u32(bytes)) << 16 |
+                          __builtin_bswap16(bytes_load_u16(bytes + sizeof(uint32_t)));
         timed.value = span_of(stamped.bytes + STAMP_BYTES_MAX, stamped.length - STAMP_BYTES_MAX);
     }
     return timed;
@@ -88,11 +90,14 @@ struct moment {
     uint64_t address;
 };
 
+/* Reads whole words, because a copy of six bytes would stall the load that follows it. */
 static struct moment moment_read(struct span element) {
-    uint64_t parts[2] = {0, 0};
-    memcpy(&parts[0], element.bytes, MOMENT_BYTES);
-    memcpy(&parts[1], element.bytes + MOMENT_BYTES, ADDRESS_BYTES);
-    return (struct moment){.expiry_ms = (int64_t)parts[0], .address = parts[1]};
+    const unsigned unused_bits = 8 * (sizeof(uint64_t) - MOMENT_BYTES);
+    _Static_assert(MOMENT_BYTES == ADDRESS_BYTES, "both parts leave the same bits unused");
+    return (struct moment){
+        .expiry_ms = (int64_t)(bytes_load_u64(element.bytes) << unused_bits >> unused_bits),
+        .address = bytes_load_u64(element.bytes + ORDER_BYTES - sizeof(uint64_t)) >> unused_bits,
+    };
 }
 
 static uint64_t hint(struct span element) {
@@ -102,13 +107,12 @@ static uint64_t hint(struct span element) {
 static const struct sequence_kind order_kind = {
     .leaf_bytes = LEAF_BYTES, .element_bytes = ORDER_BYTES, .hint = hint};
 
+/* Returns 1 if the element is before the sought moment, and otherwise 0, without a branch. That is
+ * all that sequence_find() needs. */
 static int compare_moment(const void *context, struct span element) {
     const struct moment *sought = context;
-    struct moment found = moment_read(element);
-    if (found.expiry_ms != sought->expiry_ms) {
-        return found.expiry_ms < sought->expiry_ms ? 1 : -1;
-    }
-    return found.address == sought->address ? 0 : found.address < sought->address ? 1 : -1;
+    const struct moment found = moment_read(element);
+    return found.expiry_ms < sought->expiry_ms + (found.address < sought->address);
 }
 
 static uint64_t order_find(const struct sequence *order, const struct moment *moment) {
@@ -152,23 +156,46 @@ static struct large_expiring *large_new(struct store *store, struct table *field
     return large;
 }
 
+/* Sets a field, given its hash and its cell, which is NULL for a new field. */
+static void large_set(struct store *store, struct large_expiring *large, uint64_t hash,
+                      struct table_cell *cell, const struct field *field, int64_t expiry_ms) {
+    if (cell != NULL) {
+        order_remove(store, large, table_cell_element(*cell));
+    }
+    char stamp[STAMP_BYTES_MAX];
+    bool expires = expiry_ms != ENTRY_NO_EXPIRY;
+    const void *allocation =
+        fields_set(store, large->fields, hash, cell, field,
+                   span_of(stamp, expires ? stamp_write(stamp, expiry_ms) : 0));
+    if (expires) {
+        order_add(store, large, allocation, expiry_ms);
+    }
+}
+
+/* Sets a field. Returns true if it is new. */
 static bool large_put(struct store *store, struct large_expiring *large, struct span name,
                       const struct timed_value *timed) {
     uint64_t hash = fields_hash(store, name);
     struct table_cell *cell = fields_find(large->fields, hash, name);
-    bool is_new = cell == NULL;
-    if (!is_new) {
-        order_remove(store, large, table_cell_element(*cell));
+    large_set(store, large, hash, cell, &(struct field){.name = name, .value = timed->value},
+              timed->expiry_ms);
+    return cell == NULL;
+}
+
+/* Sets the expiration time of a field. Returns false if there is no such field. */
+static bool large_expire(struct store *store, struct large_expiring *large, struct span name,
+                         int64_t expiry_ms) {
+    uint64_t hash = fields_hash(store, name);
+    struct table_cell *cell = fields_find(large->fields, hash, name);
+    if (cell == NULL) {
+        return false;
     }
-    char stamp[STAMP_BYTES_MAX];
-    bool expires = timed->expiry_ms != ENTRY_NO_EXPIRY;
-    const void *allocation = fields_set(
-        store, large->fields, hash, cell, &(struct field){.name = name, .value = timed->value},
-        span_of(stamp, expires ? stamp_write(stamp, timed->expiry_ms) : 0));
-    if (expires) {
-        order_add(store, large, allocation, timed->expiry_ms);
+    const struct timed_value old = allocation_read(table_cell_element(*cell));
+    if (old.expiry_ms != expiry_ms) {
+        large_set(store, large, hash, cell, &(struct field){.name = name, .value = old.value},
+                  expiry_ms);
     }
-    return is_new;
+    return true;
 }
 
 static bool large_remove(struct store *store, struct large_expiring *large, struct span name) {
@@ -237,25 +264,39 @@ static bool pack_has_room(const struct store *store, const unsigned char *pack, 
            listpack_count(pack) / 2 + is_new <= (size_t)options->hash_max_listpack_entries;
 }
 
+/* Sets the field at this position, or a new one at LISTPACK_END. The value may point into the
+ * pack. */
+static void pack_set(struct store *store, struct table_cell *cell, size_t position,
+                     struct span name, const struct timed_value *timed) {
+    char usual[STAMPED_BYTES_USUAL];
+    const size_t bytes_max = STAMP_BYTES_MAX + timed->value.length;
+    char *bytes = bytes_max <= sizeof(usual) ? usual : memory_alloc(bytes_max);
+    const size_t stamp_bytes = stamp_write(bytes, timed->expiry_ms);
+    bytes_copy_few(bytes + stamp_bytes, timed->value.bytes, timed->value.length);
+    const struct span stamped = span_of(bytes, stamp_bytes + timed->value.length);
+    const unsigned char *pack = entry_pack(table_cell_element(*cell));
+    if (!pack_has_room(store, pack, name, timed, position == LISTPACK_END)) {
+        const struct timed_value copy = stamp_read(stamped);
+        expiring_value_unpack(store, cell);
+        large_put(store, large_of(table_cell_element(*cell)), name, &copy);
+    } else if (position == LISTPACK_END) {
+        entry_pack_insert(store, cell, LISTPACK_END, name);
+        entry_pack_insert(store, cell, LISTPACK_END, stamped);
+    } else {
+        entry_pack_replace(store, cell, listpack_next(pack, position), stamped);
+    }
+    if (bytes != usual) {
+        memory_free(bytes);
+    }
+}
+
+/* Sets a field. Returns true if it is new. */
 static bool pack_put(struct store *store, struct table_cell *cell, struct span name,
                      const struct timed_value *timed) {
     const unsigned char *pack = entry_pack(table_cell_element(*cell));
-    size_t position = listpack_find(pack, listpack_first(pack), name, 1);
-    bool is_new = position == LISTPACK_END;
-    if (!pack_has_room(store, pack, name, timed, is_new)) {
-        expiring_value_unpack(store, cell);
-        return large_put(store, large_of(table_cell_element(*cell)), name, timed);
-    }
-    struct buffer stamped = BUFFER_EMPTY;
-    stamp_append(&stamped, timed);
-    if (is_new) {
-        entry_pack_insert(store, cell, LISTPACK_END, name);
-        entry_pack_insert(store, cell, LISTPACK_END, buffer_span(&stamped));
-    } else {
-        entry_pack_replace(store, cell, listpack_next(pack, position), buffer_span(&stamped));
-    }
-    buffer_free(&stamped);
-    return is_new;
+    const size_t position = listpack_find(pack, listpack_first(pack), name, 1);
+    pack_set(store, cell, position, name, timed);
+    return position == LISTPACK_END;
 }
 
 bool expiring_value_is_pack(struct span bytes) {
@@ -334,10 +375,26 @@ void expiring_value_begin(struct place *place) {
     store_expiring_changed(store, place->database, place->slot, 1);
 }
 
+/* Returns whether any field has an expiration time. */
+static bool has_expiry(const struct entry *entry) {
+    if (!is_pack(entry)) {
+        return large_of(entry)->order.count != 0;
+    }
+    const unsigned char *pack = entry_pack(entry);
+    for (size_t position = listpack_first(pack); position != LISTPACK_END;
+         position = pack_next(pack, position)) {
+        char scratch[LISTPACK_NUMBER_TEXT_MAX];
+        if (pack_read(pack, position, scratch).expiry_ms != ENTRY_NO_EXPIRY) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void expiring_value_end(struct place *place) {
     struct store *store = place->store;
     struct entry *entry = table_cell_element(*place->cell);
-    if (!entry_is_expiring_hash(entry) || expiring_value_earliest(entry) != ENTRY_NO_EXPIRY) {
+    if (!entry_is_expiring_hash(entry) || has_expiry(entry)) {
         return;
     }
     if (is_pack(entry)) {
@@ -372,19 +429,18 @@ bool expiring_value_add(struct store *store, struct table_cell *cell, struct spa
 bool expiring_value_expire(struct store *store, struct table_cell *cell, struct span name,
                            int64_t expiry_ms) {
     const struct entry *entry = table_cell_element(*cell);
-    char scratch[ELEMENT_SCRATCH_BYTES];
-    struct timed_value timed;
-    if (!expiring_value_get(store, entry, name, scratch, &timed)) {
+    if (!is_pack(entry)) {
+        return large_expire(store, large_of(entry), name, expiry_ms);
+    }
+    const unsigned char *pack = entry_pack(entry);
+    const size_t position = listpack_find(pack, listpack_first(pack), name, 1);
+    if (position == LISTPACK_END) {
         return false;
     }
+    char scratch[ELEMENT_SCRATCH_BYTES];
+    struct timed_value timed = pack_read(pack, position, scratch);
     timed.expiry_ms = expiry_ms;
-    struct buffer value = BUFFER_EMPTY;
-    if (is_pack(entry)) {
-        buffer_append_span(&value, timed.value);
-        timed.value = buffer_span(&value);
-    }
-    expiring_value_put(store, cell, name, &timed);
-    buffer_free(&value);
+    pack_set(store, cell, position, name, &timed);
     return true;
 }
 

@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "base/structures/listpack.h"
 #include "base/structures/ziplist.h"
+#include "core/store/entry_pack.h"
 
 void builder_open(struct builder *builder, struct store *store, enum value_type type) {
     struct entry_plan plan = {.kind = entry_kind_of_pack(type),
@@ -16,6 +17,13 @@ void builder_open(struct builder *builder, struct store *store, enum value_type 
 enum value_decode_status builder_add(struct builder *builder, struct span name, struct span value) {
     return builder->type->add(builder->store, &builder->cell, name, value) ? VALUE_DECODED
                                                                            : VALUE_DAMAGED;
+}
+
+void builder_set_pack(struct builder *builder, struct span pack) {
+    const struct entry *entry = table_cell_element(builder->cell);
+    ASSERT(!entry_kind_is_large(entry_kind(entry)));
+    ASSERT(builder->type->count(entry) == 0);
+    memcpy(entry_pack_resize(builder->store, &builder->cell, pack.length), pack.bytes, pack.length);
 }
 
 enum value_decode_status builder_finish(struct builder *builder, enum value_decode_status status,

@@ -22,6 +22,9 @@ struct builder {
 void builder_open(struct builder *builder, struct store *store, enum value_type type);
 /* DAMAGED: there is one of that name. */
 enum value_decode_status builder_add(struct builder *builder, struct span name, struct span value);
+/* Gives an empty builder all its elements. The caller has checked that the pack is valid for the
+ * type, and within the current limits. */
+void builder_set_pack(struct builder *builder, struct span pack);
 /* What was built becomes the content, if all went well. EMPTY: there are no elements. */
 enum value_decode_status builder_finish(struct builder *builder, enum value_decode_status status,
                                         struct value_content *content);

@@ -4,9 +4,10 @@
 
 #include "core/store/payload/value_codec.h"
 
-/* struct type's `encode`, and its encode_element for RDB_TYPE_LIST. */
+/* struct type's `encode`, `encoded_bytes_max`, and its encode_element for RDB_TYPE_LIST. */
 uint64_t list_codec_encode(const struct entry *entry, uint64_t position, bool compresses,
                            struct buffer *payload);
+size_t list_codec_bytes_max(const struct entry *entry);
 void list_codec_encode_element(struct span name, struct span value, bool compresses,
                                struct buffer *payload);
 

@@ -49,6 +49,7 @@ const struct type list_type = {
     .count = list_value_length,
     .walk = list_value_walk,
     .encode = list_codec_encode,
+    .encoded_bytes_max = list_codec_bytes_max,
     .rdb_elements = RDB_TYPE_LIST,
     .encode_element = list_codec_encode_element,
     .debug_digest = debug_digest,

@@ -28,6 +28,10 @@ size_t list_value_length(const struct entry *entry) {
     return is_pack(entry) ? listpack_count(entry_pack(entry)) : sequence_of(entry)->count;
 }
 
+size_t list_value_bytes(const struct entry *entry) {
+    return is_pack(entry) ? entry_content(entry).length : sequence_bytes(sequence_of(entry));
+}
+
 /* ---- changes ---- */
 
 /* list-max-listpack-size: a number of entries, or -1 to -5 for 4 to 64 KiB. */
@@ -44,11 +48,14 @@ static struct sequence_context context_of(struct store *store) {
     return (struct sequence_context){.kind = &list_kind, .heap = &store->heap};
 }
 
-/* A log is read by who has the memory that its writer had. */
+/* Inserts into a large list. A log is replayed with the memory that its writer had, so this does
+ * not fail. */
 static void insert(struct store *store, struct sequence *sequence, uint64_t index,
                    const struct sequence_element *element) {
     struct sequence_context context = context_of(store);
-    bool is_done = sequence_insert(sequence, &context, index, element);
+    bool is_done = index == sequence->count && element->block == NULL
+                       ? sequence_append(sequence, &context, &element->bytes, 1)
+                       : sequence_insert(sequence, &context, index, element);
     ASSERT(is_done);
     cut_after_copy(store, context.copied_bytes);
 }
@@ -88,6 +95,22 @@ void list_value_insert(struct store *store, struct table_cell *cell, uint64_t in
         list_value_unpack(store, cell);
     }
     insert(store, sequence_of(table_cell_element(*cell)), index, element);
+}
+
+void list_value_append(struct store *store, struct table_cell *cell, const struct span *strings,
+                       size_t count) {
+    size_t done = 0;
+    for (; done < count && is_pack(table_cell_element(*cell)); done++) {
+        list_value_insert(store, cell, list_value_length(table_cell_element(*cell)),
+                          &(struct sequence_element){.bytes = strings[done]});
+    }
+    if (done < count) {
+        struct sequence_context context = context_of(store);
+        bool is_done = sequence_append(sequence_of(table_cell_element(*cell)), &context,
+                                       strings + done, count - done);
+        ASSERT(is_done);
+        cut_after_copy(store, context.copied_bytes);
+    }
 }
 
 void list_value_replace(struct store *store, struct table_cell *cell, uint64_t index,

@@ -11,11 +11,16 @@
 #include "core/store/type.h"
 
 size_t list_value_length(const struct entry *entry);
+/* Returns at least the size of all elements as the list stores them, without visiting each. */
+size_t list_value_bytes(const struct entry *entry);
 
 /* Before the element that has this index; at the end with the length. The element must not point
  * into the list. */
 void list_value_insert(struct store *store, struct table_cell *cell, uint64_t index,
                        const struct sequence_element *element);
+/* Inserts strings at the end. They must not point into the list. */
+void list_value_append(struct store *store, struct table_cell *cell, const struct span *strings,
+                       size_t count);
 void list_value_replace(struct store *store, struct table_cell *cell, uint64_t index,
                         const struct sequence_element *element);
 /* What is removed of a large list is freed by and by. With half of what a pack may have, the list

@@ -96,15 +96,19 @@ static bool compressed_append(struct buffer *buffer, struct span string) {
     return true;
 }
 
-static void plain_append(struct buffer *buffer, struct span string) {
-    rdb_length_append(buffer, string.length);
-    buffer_append_span(buffer, string);
+/* Appends the string's length and its bytes. */
+static inline void plain_append(struct buffer *buffer, struct span string) {
+    char *place = buffer_reserve(buffer, RDB_LENGTH_BYTES_MAX + string.length);
+    const size_t head = length_write(place, string.length);
+    bytes_copy_few(place + head, string.bytes, string.length);
+    buffer_commit(buffer, head + string.length);
 }
 
 void rdb_string_append(struct buffer *buffer, struct span string, bool compresses) {
     int64_t number;
-    if (string.length <= NUMBER_TEXT_MAX && number_parse(string, &number) &&
-        number_append(buffer, number)) {
+    const bool may_be_number =
+        string.length != 0 && string.length <= NUMBER_TEXT_MAX && string.bytes[0] <= '9';
+    if (may_be_number && number_parse(string, &number) && number_append(buffer, number)) {
         return;
     }
     if (compresses && string.length >= COMPRESSED_BYTES_MIN && compressed_append(buffer, string)) {
@@ -311,6 +315,9 @@ enum rdb_status rdb_string_text(const struct rdb_string *string, struct rdb_scra
 }
 
 enum rdb_status rdb_text_read(struct span *left, struct rdb_scratch *scratch, struct span *text) {
+    if (rdb_short_text_read(left, text)) {
+        return RDB_DONE;
+    }
     struct rdb_string string;
     enum rdb_status status = rdb_string_read(left, &string);
     return status == RDB_DONE ? rdb_string_text(&string, scratch, text) : status;

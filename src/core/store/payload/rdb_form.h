@@ -88,4 +88,19 @@ enum rdb_status rdb_text_read(struct span *left, struct rdb_scratch *scratch, st
 enum rdb_status rdb_scratch_keep(struct rdb_scratch *scratch, struct span *text);
 void rdb_scratch_free(struct rdb_scratch *scratch);
 
+/* The longest plain string whose length takes one byte. */
+#define RDB_SHORT_TEXT_BYTES_MAX 63
+
+/* The common case of rdb_text_read(). Returns false, and reads nothing, unless a complete short
+ * plain string comes next. */
+static inline bool rdb_short_text_read(struct span *left, struct span *text) {
+    const size_t length = left->length == 0 ? 0 : (unsigned char)left->bytes[0];
+    if (length > RDB_SHORT_TEXT_BYTES_MAX || length >= left->length) {
+        return false;
+    }
+    *text = span_of(left->bytes + 1, length);
+    *left = span_of(text->bytes + length, left->length - 1 - length);
+    return true;
+}
+
 #endif

@@ -560,11 +560,7 @@ size_t value_encoded_bytes_max(const struct entry *entry) {
         /* Numbers of a pack may be written as text, which is longer by so much at most. */
         return size + value_elements(entry) * RDB_STRING_MORE_BYTES_MAX;
     }
-    size_t content_bytes = value_content_bytes(entry, SIZE_MAX);
-    if (value_type_of(entry) != VALUE_STRING && type_of(entry)->has_packed_strings) {
-        content_bytes *= 2;
-    }
-    size += content_bytes;
+    size += value_content_bytes(entry, SIZE_MAX);
     return size + value_elements(entry) * 2 * RDB_STRING_MORE_BYTES_MAX;
 }
 

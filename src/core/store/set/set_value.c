@@ -1,11 +1,11 @@
 #include "core/store/set/set_value.h"
 
 #include "base/bytes.h"
-#include "base/compare.h"
 #include "base/numbers.h"
 #include "base/relocation.h"
 #include "base/structures/intset.h"
 #include "base/structures/sequence.h"
+#include "base/structures/sorted_search.h"
 #include "core/store/entry_pack.h"
 #include "core/store/fields.h"
 #include "core/store/image/cut.h"
@@ -47,6 +47,10 @@ static int64_t number_of(struct span element) {
     return number;
 }
 
+static uint64_t place_at(const void *element) {
+    return place_of(number_of(span_of(element, sizeof(int64_t))));
+}
+
 static uint64_t hint(struct span element) {
     return place_of(number_of(element));
 }
@@ -54,18 +58,36 @@ static uint64_t hint(struct span element) {
 static const struct sequence_kind integers_kind = {
     .leaf_bytes = LEAF_BYTES, .element_bytes = sizeof(int64_t), .hint = hint};
 
-/* Compares the integer in `context` with an element. */
-static int compare(const void *context, struct span element) {
-    int64_t sought = *(const int64_t *)context;
-    int64_t number = number_of(element);
-    return COMPARE(sought, number);
+/* Returns the place of the finger's integer with this index. */
+static uint64_t finger_place(const struct set_finger *finger, size_t index) {
+    return place_at(finger->leaf + index * sizeof(int64_t));
 }
 
-/* Whether the number is there; *index is its place, or the one that it would have. */
+/* Searches for a number. Unless `first` is NULL, sets it to the index of the leaf's first one. */
+static inline struct set_finger finger_at(const struct sequence *integers, int64_t number,
+                                          uint64_t *first) {
+    const struct sequence_rest leaf = sequence_find_leaf(integers, place_of(number), first);
+    const struct sorted_records records = {
+        .first = leaf.bytes, .count = leaf.count, .record_bytes = sizeof(number)};
+    return (struct set_finger){.leaf = leaf.bytes,
+                               .count = leaf.count,
+                               .index = sorted_search(records, place_at, place_of(number)),
+                               .sought = number};
+}
+
+static bool finger_has_found(const struct set_finger *finger) {
+    return finger->index < finger->count &&
+           finger_place(finger, finger->index) == place_of(finger->sought);
+}
+
+/* Returns whether the number is there. Unless `index` is NULL, sets it to the index that the number
+ * has or would have. */
 static bool find_integer(const struct sequence *integers, int64_t number, uint64_t *index) {
-    const struct sequence_sought sought = {
-        .hint = place_of(number), .compare = compare, .context = &number};
-    return sequence_find_equal(integers, &integers_kind, &sought, index);
+    const struct set_finger finger = finger_at(integers, number, index);
+    if (index != NULL) {
+        *index += finger.index;
+    }
+    return finger_has_found(&finger);
 }
 
 static bool add_integer(struct store *store, struct large_set *large, int64_t number) {
@@ -124,9 +146,8 @@ static bool large_remove(struct store *store, struct large_set *large, struct sp
 static bool large_has(const struct store *store, const struct large_set *large,
                       struct span member) {
     int64_t number;
-    uint64_t index;
     if (number_parse(member, &number)) {
-        return find_integer(&large->integers, number, &index);
+        return find_integer(&large->integers, number, NULL);
     }
     return fields_find(&large->others, fields_hash(store, member), member) != NULL;
 }
@@ -289,6 +310,24 @@ bool set_value_is_pack(struct span bytes) {
     return listpack_is_valid(pack, bytes.length) && listpack_count(pack) > 0;
 }
 
+bool set_value_can_be_pack(const struct store_options *options, const unsigned char *pack) {
+    int64_t number;
+    size_t position = listpack_first(pack);
+    char scratch[LISTPACK_NUMBER_TEXT_MAX];
+    if (position == LISTPACK_END || number_parse(listpack_text(pack, position, scratch), &number) ||
+        listpack_count(pack) > (size_t)options->set_max_listpack_entries ||
+        listpack_bytes(pack) > ENTRY_PACK_BYTES_MAX) {
+        return false;
+    }
+    for (; position != LISTPACK_END; position = listpack_next(pack, position)) {
+        if (listpack_text(pack, position, scratch).length >
+            (size_t)options->set_max_listpack_value) {
+            return false;
+        }
+    }
+    return !listpack_has_twins(pack, 0);
+}
+
 /* ---- sets ---- */
 
 static size_t pack_count(const unsigned char *pack) {
@@ -306,6 +345,24 @@ size_t set_value_count(const struct entry *entry) {
 bool set_value_has(const struct store *store, const struct entry *entry, struct span member) {
     return is_pack(entry) ? pack_has(entry_pack(entry), member)
                           : large_has(store, large_of(entry), member);
+}
+
+bool set_value_has_next(const struct store *store, const struct entry *entry, struct span member,
+                        struct set_finger *finger) {
+    int64_t number;
+    if (is_pack(entry) || large_of(entry)->integers.count == 0 || !number_parse(member, &number)) {
+        return set_value_has(store, entry, member);
+    }
+    if (finger->count != 0 && number >= finger->sought &&
+        place_of(number) <= finger_place(finger, finger->count - 1)) {
+        finger->sought = number;
+        while (finger_place(finger, finger->index) < place_of(number)) {
+            finger->index++;
+        }
+    } else {
+        *finger = finger_at(&large_of(entry)->integers, number, NULL);
+    }
+    return finger_has_found(finger);
 }
 
 bool set_value_add(struct store *store, struct table_cell *cell, struct span member) {

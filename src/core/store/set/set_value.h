@@ -18,10 +18,25 @@ bool set_value_is_integers(const struct entry *entry);
 size_t set_value_count(const struct entry *entry);
 bool set_value_has(const struct store *store, const struct entry *entry, struct span member);
 
+/* Where the last lookup of an integer in a large set ended. All zero at first, and valid until the
+ * set changes. */
+struct set_finger {
+    const char *leaf;
+    size_t count; /* of the leaf's integers */
+    size_t index; /* of the first one that is not below `sought` */
+    int64_t sought;
+};
+/* The same as set_value_has(), but faster for rising integers, such as those of a walk. */
+bool set_value_has_next(const struct store *store, const struct entry *entry, struct span member,
+                        struct set_finger *finger);
+
 /* True: the member is new. It must not point into the set. */
 bool set_value_add(struct store *store, struct table_cell *cell, struct span member);
 /* True: it was there. */
 bool set_value_remove(struct store *store, struct table_cell *cell, struct span member);
+
+/* Returns true if adding the elements of a valid list pack to an empty set gives that pack. */
+bool set_value_can_be_pack(const struct store_options *options, const unsigned char *pack);
 
 /* ---- functions of struct type: the name is the member, and there is no value ---- */
 

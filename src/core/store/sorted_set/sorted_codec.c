@@ -10,16 +10,41 @@
 /* In place of a score's text and its length. */
 enum { TEXT_NAN = 253, TEXT_INFINITY = 254, TEXT_MINUS_INFINITY = 255 };
 
+/* A piece of a payload ends once it has this size. */
+#define PIECE_BYTES ((size_t)4096)
+
 /* ---- writing ---- */
+
+static void encode_member(const struct sorted_member *member, bool compresses,
+                          struct buffer *payload) {
+    rdb_string_append(payload, member->name, compresses);
+    bytes_store_double(buffer_reserve(payload, sizeof(double)), member->score);
+    buffer_commit(payload, sizeof(double));
+}
 
 void sorted_codec_encode_element(struct span member, struct span score, bool compresses,
                                  struct buffer *payload) {
-    double number = score_read(score);
-    uint64_t bits;
-    memcpy(&bits, &number, sizeof(bits));
-    rdb_string_append(payload, member, compresses);
-    bytes_store_u64(buffer_reserve(payload, sizeof(bits)), bits);
-    buffer_commit(payload, sizeof(bits));
+    encode_member(&(struct sorted_member){.name = member, .score = score_read(score)}, compresses,
+                  payload);
+}
+
+/* Appends a piece of a large set. The position is the number of members that are done. As in Redis,
+ * the highest score comes first, because all servers load ordered members much faster. */
+static uint64_t encode_large(const struct entry *entry, uint64_t position, bool compresses,
+                             struct buffer *payload) {
+    const uint64_t count = sorted_value_count(entry);
+    if (position == 0) {
+        buffer_append_byte(payload, RDB_TYPE_SORTED_SET);
+        rdb_length_append(payload, count);
+    }
+    struct sorted_reader reader;
+    struct sorted_member member;
+    sorted_reader_open(&reader, entry, count - 1 - position, true);
+    for (const size_t end = payload->length + PIECE_BYTES;
+         payload->length < end && sorted_reader_next(&reader, &member); position++) {
+        encode_member(&member, compresses, payload);
+    }
+    return position < count ? position : 0;
 }
 
 uint64_t sorted_codec_encode(const struct entry *entry, uint64_t position, bool compresses,
@@ -29,7 +54,7 @@ uint64_t sorted_codec_encode(const struct entry *entry, uint64_t position, bool 
         rdb_string_append(payload, entry_content(entry), compresses);
         return 0;
     }
-    return value_encode_elements(entry, position, compresses, payload);
+    return encode_large(entry, position, compresses, payload);
 }
 
 /* ---- reading ---- */
@@ -95,11 +120,14 @@ static enum value_decode_status read_with_bits(struct decoding *decoding) {
     return read_member(decoding, read_bits);
 }
 
+/* A set that will be large is large from the start. */
 static void begin(struct decoding *decoding, decoding_read *read) {
-    if (decoding->wants_large) {
-        sorted_value_unpack(decoding->builder.store, &decoding->builder.cell);
-    }
+    struct builder *builder = &decoding->builder;
     decoding_count(decoding, read);
+    if (decoding->wants_large ||
+        decoding->count > (uint64_t)builder->store->options->zset_max_listpack_entries) {
+        sorted_value_unpack(builder->store, &builder->cell);
+    }
 }
 
 void sorted_codec_begin_texts(struct decoding *decoding) {
@@ -114,7 +142,12 @@ static enum value_decode_status add_ziplist(struct builder *builder, struct span
     return builder_add_ziplist(builder, run, true, take);
 }
 
+/* Fills an empty builder from a list pack. */
 static enum value_decode_status add_listpack(struct builder *builder, struct span run) {
+    if (sorted_value_can_be_pack(builder->store->options, run)) {
+        builder_set_pack(builder, run);
+        return VALUE_DECODED;
+    }
     return builder_add_listpack(builder, run, true, take);
 }
 

@@ -64,10 +64,11 @@ bool score_is_valid(struct span bytes) {
 
 /* ---- the order ---- */
 
-/* Above 0: a member with this score and name stands before that one. */
+/* Above 0: a member with this score and name stands before that one. Different scores take no
+ * further branch, because a search could not predict it. */
 static int order_of(double score, struct span name, const struct sorted_member *other) {
     if (score != other->score) {
-        return score < other->score ? 1 : -1;
+        return 2 * (score < other->score) - 1;
     }
     return span_compare(other->name, name);
 }
@@ -158,17 +159,28 @@ static void before_change(const struct store *store, const struct large_sorted *
     }
 }
 
+/* Returns whether a new member belongs before all others. A payload has its members in such an
+ * order. */
+static bool is_lowest(const struct large_sorted *large, const struct sorted_member *member) {
+    return large->order.count == 0 ||
+           compare_member(member, sequence_get(&large->order, &order_kind, 0).bytes) < 0;
+}
+
+/* Sets the score of a member. Returns true if the member is new. */
 static bool large_put(struct store *store, struct large_sorted *large,
                       const struct sorted_member *member) {
     char place[SCORE_BYTES_MAX];
     struct span score = score_write(place, member->score);
     uint64_t hash = fields_hash(store, member->name);
     struct table_cell *cell = fields_find(&large->members, hash, member->name);
-    sequence_fetch(&large->order, hint_of(member->score));
+    const bool is_first = cell == NULL && is_lowest(large, member);
+    if (!is_first) {
+        sequence_fetch(&large->order, hint_of(member->score));
+    }
     if (cell == NULL) {
         const void *allocation = fields_add(store, &large->members, hash,
                                             &(struct field){.name = member->name, .value = score});
-        order_add(store, large, allocation, find_place(large, member));
+        order_add(store, large, allocation, is_first ? 0 : find_place(large, member));
         return true;
     }
     const void *allocation = table_cell_element(*cell);
@@ -236,27 +248,42 @@ static size_t pack_find(const unsigned char *pack, struct span name) {
     return listpack_find(pack, listpack_first(pack), name, 1);
 }
 
-static void pack_add(struct store *store, struct table_cell *cell,
-                     const struct sorted_member *member) {
-    const unsigned char *pack = entry_pack(table_cell_element(*cell));
+/* Returns the position before which a new member belongs. Scores often rise, so the last member is
+ * tried first. */
+static size_t pack_find_place(const unsigned char *pack, const struct sorted_member *member) {
+    char scratch[LISTPACK_NUMBER_TEXT_MAX];
+    struct sorted_member other;
     size_t position = listpack_first(pack);
+    if (position != LISTPACK_END) {
+        pack_read(pack, listpack_previous(pack, listpack_last(pack)), scratch, &other);
+        position = order_of(other.score, other.name, member) < 0 ? position : LISTPACK_END;
+    }
     while (position != LISTPACK_END) {
-        char scratch[LISTPACK_NUMBER_TEXT_MAX];
-        struct sorted_member other;
         size_t next = pack_read(pack, position, scratch, &other);
         if (order_of(other.score, other.name, member) < 0) {
             break;
         }
         position = next;
     }
+    return position;
+}
+
+/* Returns the text of a score in a pack. -0 becomes 0, as in redis-server. */
+static struct span pack_score_text(char text[NUMBER_DOUBLE_TEXT_BYTES_MAX], double score) {
+    return span_of(text, number_format_double(text, score + 0.0));
+}
+
+/* Inserts a member that the pack does not have. */
+static void pack_add(struct store *store, struct table_cell *cell,
+                     const struct sorted_member *member) {
+    const unsigned char *old = entry_pack(table_cell_element(*cell));
+    const size_t position = pack_find_place(old, member);
     char text[NUMBER_DOUBLE_TEXT_BYTES_MAX];
-    /* Whole numbers stand in a pack as such: -0 becomes 0, as in redis-server. */
-    struct span score = span_of(text, number_format_double(text, member->score + 0.0));
-    entry_pack_insert(store, cell, position, score);
-    entry_pack_insert(
+    const struct span score = pack_score_text(text, member->score);
+    unsigned char *pack = entry_pack_resize(
         store, cell,
-        position == LISTPACK_END ? listpack_last(entry_pack(table_cell_element(*cell))) : position,
-        member->name);
+        listpack_bytes(old) + listpack_element_bytes(member->name) + listpack_element_bytes(score));
+    listpack_insert(pack, listpack_insert(pack, position, score), member->name);
 }
 
 void sorted_value_unpack(struct store *store, struct table_cell *cell) {
@@ -276,10 +303,24 @@ void sorted_value_unpack(struct store *store, struct table_cell *cell) {
     entry_pack_leave(store, cell, large);
 }
 
-/* As redis-server decides. */
+/* Adds a new member, and makes the set large when redis-server would. */
+static void pack_add_or_unpack(struct store *store, struct table_cell *cell,
+                               const struct sorted_member *member) {
+    const struct store_options *options = store->options;
+    const unsigned char *pack = entry_pack(table_cell_element(*cell));
+    if (listpack_count(pack) / 2 < (size_t)options->zset_max_listpack_entries &&
+        member->name.length <= (size_t)options->zset_max_listpack_value &&
+        listpack_bytes(pack) + member->name.length <= ENTRY_PACK_BYTES_MAX) {
+        pack_add(store, cell, member);
+    } else {
+        sorted_value_unpack(store, cell);
+        large_put(store, large_of(table_cell_element(*cell)), member);
+    }
+}
+
+/* Sets the score of a member. Returns true if the member is new. */
 static bool pack_put(struct store *store, struct table_cell *cell,
                      const struct sorted_member *member) {
-    const struct store_options *options = store->options;
     const unsigned char *pack = entry_pack(table_cell_element(*cell));
     size_t position = pack_find(pack, member->name);
     if (position != LISTPACK_END) {
@@ -289,14 +330,7 @@ static bool pack_put(struct store *store, struct table_cell *cell,
         }
         return false;
     }
-    if (listpack_count(pack) / 2 < (size_t)options->zset_max_listpack_entries &&
-        member->name.length <= (size_t)options->zset_max_listpack_value &&
-        listpack_bytes(pack) + member->name.length <= ENTRY_PACK_BYTES_MAX) {
-        pack_add(store, cell, member);
-    } else {
-        sorted_value_unpack(store, cell);
-        large_put(store, large_of(table_cell_element(*cell)), member);
-    }
+    pack_add_or_unpack(store, cell, member);
     return true;
 }
 
@@ -313,8 +347,10 @@ bool sorted_value_is_pack(struct span bytes) {
         struct sorted_member member;
         char scratch[LISTPACK_NUMBER_TEXT_MAX];
         double score;
-        struct span text = listpack_text(pack, listpack_next(pack, position), scratch);
-        if (!number_parse_double(text, &score)) {
+        int64_t whole;
+        const size_t score_position = listpack_next(pack, position);
+        if (!listpack_integer(pack, score_position, &whole) &&
+            !number_parse_double(listpack_text(pack, score_position, scratch), &score)) {
             return false;
         }
         position = pack_read(pack, position, scratches[count % 2], &member);
@@ -324,6 +360,38 @@ bool sorted_value_is_pack(struct span bytes) {
         before = member;
     }
     return true;
+}
+
+/* Returns whether the score at this position is written as pack_add() would write it. */
+static bool pack_score_is_canonical(const unsigned char *pack, size_t position) {
+    const int64_t exact_max = INT64_C(1) << 53;
+    int64_t whole;
+    if (listpack_integer(pack, position, &whole)) {
+        return whole >= -exact_max && whole <= exact_max;
+    }
+    char scratch[LISTPACK_NUMBER_TEXT_MAX];
+    char text[NUMBER_DOUBLE_TEXT_BYTES_MAX];
+    return span_equal(listpack_text(pack, position, scratch),
+                      pack_score_text(text, pack_score(pack, position)));
+}
+
+bool sorted_value_can_be_pack(const struct store_options *options, struct span bytes) {
+    const unsigned char *pack = (const unsigned char *)bytes.bytes;
+    if (bytes.length > ENTRY_PACK_BYTES_MAX || !sorted_value_is_pack(bytes) ||
+        listpack_count(pack) / 2 > (size_t)options->zset_max_listpack_entries) {
+        return false;
+    }
+    for (size_t position = listpack_first(pack); position != LISTPACK_END;) {
+        char scratch[LISTPACK_NUMBER_TEXT_MAX];
+        const size_t length = listpack_text(pack, position, scratch).length;
+        position = listpack_next(pack, position);
+        if (length > (size_t)options->zset_max_listpack_value ||
+            !pack_score_is_canonical(pack, position)) {
+            return false;
+        }
+        position = listpack_next(pack, position);
+    }
+    return !listpack_has_twins(pack, 1);
 }
 
 /* ---- sorted sets ---- */
@@ -380,8 +448,12 @@ bool sorted_value_put(struct store *store, struct table_cell *cell, struct span 
     return is_pack(entry) ? pack_put(store, cell, &put) : large_put(store, large_of(entry), &put);
 }
 
-void sorted_value_append(struct store *store, const struct table_cell *cell, struct span member,
+void sorted_value_append(struct store *store, struct table_cell *cell, struct span member,
                          double score) {
+    if (is_pack(table_cell_element(*cell))) {
+        pack_add_or_unpack(store, cell, &(struct sorted_member){.name = member, .score = score});
+        return;
+    }
     struct large_sorted *large = large_of(table_cell_element(*cell));
     char place[SCORE_BYTES_MAX];
     const void *allocation =
@@ -414,7 +486,7 @@ static bool is_before(const struct sorted_bound *bound, double score, struct spa
 
 static int compare_bound(const void *bound, struct span element) {
     struct field field = field_read(address_of(element));
-    return is_before(bound, score_read(field.value), field.name) ? 1 : -1;
+    return 2 * is_before(bound, score_read(field.value), field.name) - 1;
 }
 
 uint64_t sorted_value_find(const struct entry *entry, const struct sorted_bound *bound) {
@@ -465,11 +537,15 @@ static void read_from_pack(struct sorted_reader *reader, struct sorted_member *m
     }
 }
 
-/* Returns the address of the member with this rank, and prefetches one that follows. */
+/* Returns the address of the member with this rank, and prefetches those that follow. */
 static inline const void *address_at(const struct sequence *order, struct sequence_run *run,
                                      uint64_t rank, int step) {
     if (run->count == 0 || rank - run->first >= run->count) {
         sequence_read(order, &order_kind, rank, run);
+        for (uint64_t i = 0, next = rank; i < FETCH_AHEAD && next - run->first < run->count;
+             i++, next += (uint64_t)(int64_t)step) {
+            fetch(sequence_run_element(run, next).bytes);
+        }
     }
     uint64_t ahead = rank + (uint64_t)(int64_t)(step * FETCH_AHEAD);
     if (ahead - run->first < run->count) {
@@ -491,6 +567,42 @@ bool sorted_reader_next(struct sorted_reader *reader, struct sorted_member *memb
     }
     reader->rank += (uint64_t)(int64_t)reader->step;
     return true;
+}
+
+static bool is_same_allocation(const void *element, const void *sought) {
+    return element == sought;
+}
+
+/* The order loses all members in one operation, and their buckets are prefetched together. */
+void sorted_value_remove_ranks(struct store *store, struct table_cell *cell,
+                               struct sorted_ranks ranks) {
+    const struct entry *entry = table_cell_element(*cell);
+    ASSERT(ranks.count <= SORTED_REMOVED_MAX);
+    ASSERT(ranks.first + ranks.count <= sorted_value_count(entry));
+    if (is_pack(entry)) {
+        entry_pack_delete(store, cell, listpack_seek(entry_pack(entry), (int64_t)ranks.first * 2),
+                          ranks.count * 2);
+        return;
+    }
+    struct large_sorted *large = large_of(entry);
+    struct sequence_run run;
+    const void *allocations[SORTED_REMOVED_MAX];
+    uint64_t hashes[SORTED_REMOVED_MAX];
+    struct table_prospect prospects[SORTED_REMOVED_MAX];
+    run.count = 0;
+    for (uint64_t i = 0; i < ranks.count; i++) {
+        allocations[i] = address_at(&large->order, &run, ranks.first + i, 1);
+        hashes[i] = fields_hash(store, field_read(allocations[i]).name);
+        prospects[i] = (struct table_prospect){.table = &large->members, .hash = hashes[i]};
+        before_change(store, large, allocations[i]);
+    }
+    table_prefetch(prospects, (uint32_t)ranks.count, 1);
+    struct sequence_context context = {.kind = &order_kind, .heap = &store->heap};
+    sequence_remove(&large->order, &context, ranks.first, ranks.count, NULL);
+    for (uint64_t i = 0; i < ranks.count; i++) {
+        fields_remove(store, &large->members, hashes[i],
+                      table_find(&large->members, hashes[i], is_same_allocation, allocations[i]));
+    }
 }
 
 void *sorted_value_hold_order(struct store *store, const struct entry *entry) {

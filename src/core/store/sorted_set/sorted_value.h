@@ -36,11 +36,25 @@ bool sorted_value_rank(const struct store *store, const struct entry *entry, str
 /* Gives a member a score; true: it is new. It must not point into the set. */
 bool sorted_value_put(struct store *store, struct table_cell *cell, struct span member,
                       double score);
-/* The same for a large set in the making, whose members come in order, and none twice. */
-void sorted_value_append(struct store *store, const struct table_cell *cell, struct span member,
+/* The same for a set in the making, whose members come in order, and none twice. */
+void sorted_value_append(struct store *store, struct table_cell *cell, struct span member,
                          double score);
 /* True: it was there. */
 bool sorted_value_remove(struct store *store, struct table_cell *cell, struct span member);
+
+/* Members with consecutive ranks. */
+struct sorted_ranks {
+    uint64_t first;
+    uint64_t count; /* at most SORTED_REMOVED_MAX */
+};
+#define SORTED_REMOVED_MAX 64
+/* Removes these members, faster than by their names. They must exist. */
+void sorted_value_remove_ranks(struct store *store, struct table_cell *cell,
+                               struct sorted_ranks ranks);
+
+/* Returns true if the bytes are a valid list pack, and adding its members to an empty set gives the
+ * same pack. */
+bool sorted_value_can_be_pack(const struct store_options *options, struct span bytes);
 
 /* Where a range of scores or of members begins or ends. */
 struct sorted_bound {

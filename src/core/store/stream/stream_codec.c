@@ -10,6 +10,8 @@
 
 enum { FLAG_DELETED = 1, FLAG_SAME_FIELDS = 2 };
 enum { ID_BYTES = 16 };
+/* In a list pack: the flags of an entry, the two parts of its ID, and two counts. */
+enum { ENTRY_NUMBERS_BYTES_MAX = 2 + 2 * 10 + 2 * 6 };
 
 /* ---- writing: runs, groups, producers ---- */
 
@@ -48,70 +50,75 @@ static void append_id_numbers(struct buffer *payload, struct stream_id id) {
     rdb_length_append(payload, id.sequence);
 }
 
-/* A list pack that grows in a buffer. */
-static void pack_text(struct buffer *pack, struct span text) {
-    size_t size = listpack_element_bytes(text);
-    buffer_reserve(pack, size);
-    listpack_insert((unsigned char *)pack->bytes, LISTPACK_END, text);
-    buffer_commit(pack, size);
-}
-
-static void pack_number(struct buffer *pack, uint64_t number) {
-    char text[NUMBER_TEXT_BYTES_MAX];
-    pack_text(pack, span_of(text, number_format(text, (int64_t)number)));
-}
-
-static void pack_entry(struct buffer *pack, struct entries_reader *reader, struct stream_id first) {
+/* Appends the reader's entry. Its ID is relative to the first one of the pack. */
+static void pack_entry(struct listpack_writer *pack, struct entries_reader *reader,
+                       struct stream_id first) {
     struct span name;
     struct span value;
     bool has_names = reader->has_names;
     uint64_t elements = 3 + reader->fields_count;
-    pack_number(pack, has_names ? 0 : FLAG_SAME_FIELDS);
-    pack_number(pack, reader->id.ms - first.ms);
-    pack_number(pack, reader->id.sequence - first.sequence);
+    listpack_writer_add_number(pack, has_names ? 0 : FLAG_SAME_FIELDS);
+    listpack_writer_add_number(pack, (int64_t)(reader->id.ms - first.ms));
+    listpack_writer_add_number(pack, (int64_t)(reader->id.sequence - first.sequence));
     if (has_names) {
         elements += 1 + reader->fields_count;
-        pack_number(pack, reader->fields_count);
+        listpack_writer_add_number(pack, (int64_t)reader->fields_count);
     }
     while (entries_field(reader, &name, &value)) {
         if (has_names) {
-            pack_text(pack, name);
+            listpack_writer_add(pack, name);
         }
-        pack_text(pack, value);
+        listpack_writer_add(pack, value);
     }
-    pack_number(pack, elements);
+    listpack_writer_add_number(pack, (int64_t)elements);
 }
 
+/* Returns the most bytes that the list pack of a run takes. A string takes at most twice as much
+ * in it as in the run. */
+static size_t pack_bytes_max(const struct run_reference *reference) {
+    return LISTPACK_EMPTY_BYTES + 2 * (size_t)reference->run->used +
+           ((size_t)reference->count + 1) * ENTRY_NUMBERS_BYTES_MAX;
+}
+
+size_t stream_codec_entries_bytes_max(const struct runs *entries) {
+    size_t bytes = 0;
+    for (uint64_t run = 0; run < runs_length(entries); run++) {
+        struct run_reference reference;
+        runs_get(entries, run, &reference);
+        bytes += ID_BYTES + pack_bytes_max(&reference) + 2 * RDB_STRING_MORE_BYTES_MAX;
+    }
+    return bytes;
+}
+
+/* Appends a run as its first ID and a list pack. */
 static void encode_run(const struct stream_value *stream, uint64_t run, bool compresses,
                        struct buffer *payload) {
     struct entries_reader reader;
-    struct buffer pack = BUFFER_EMPTY;
-    struct buffer key = BUFFER_EMPTY;
+    struct listpack_writer pack = {.bytes = BUFFER_EMPTY};
     struct run_reference reference;
     runs_get(&stream->entries, run, &reference);
-    listpack_init((unsigned char *)buffer_reserve(&pack, LISTPACK_EMPTY_BYTES));
-    buffer_commit(&pack, LISTPACK_EMPTY_BYTES);
-    pack_number(&pack, reference.count);
-    pack_number(&pack, 0);
+    buffer_reserve(&pack.bytes,
+                   reference.run->used + (size_t)reference.count * ENTRY_NUMBERS_BYTES_MAX);
+    listpack_writer_open(&pack);
+    listpack_writer_add_number(&pack, reference.count);
+    listpack_writer_add_number(&pack, 0);
     entries_open_run(&reader, &stream->entries, run);
-    pack_number(&pack, reader.names_count);
-    struct span name;
+    listpack_writer_add_number(&pack, (int64_t)reader.names_count);
     struct stream_id first = STREAM_ID_MIN;
     const char *names = reader.names_first;
     for (uint64_t i = 0; i < reader.names_count; i++) {
-        name = entries_take_text(&names);
-        pack_text(&pack, name);
+        listpack_writer_add(&pack, entries_take_text(&names));
     }
-    pack_number(&pack, 0);
+    listpack_writer_add_number(&pack, 0);
     for (bool is_first = true; reader.left > 0 && entries_next(&reader); is_first = false) {
         first = is_first ? reader.id : first;
         pack_entry(&pack, &reader, first);
     }
-    append_id(&key, first);
-    rdb_string_append(payload, buffer_span(&key), false);
-    rdb_string_append(payload, buffer_span(&pack), compresses);
-    buffer_free(&key);
-    buffer_free(&pack);
+    /* An ID has no shorter form as a string: it is too long for a number. */
+    rdb_length_append(payload, ID_BYTES);
+    append_id(payload, first);
+    rdb_string_append(payload, listpack_writer_finish(&pack), compresses);
+    buffer_free(&pack.bytes);
 }
 
 static void encode_numbers(const struct stream_value *stream, struct buffer *payload) {
@@ -356,11 +363,11 @@ struct pack {
 
 static uint64_t pack_read_number(struct pack *pack) {
     int64_t number = 0;
-    if (pack->position == LISTPACK_END || !listpack_integer(pack->bytes, pack->position, &number)) {
+    if (pack->position == LISTPACK_END ||
+        !listpack_take_integer(pack->bytes, &pack->position, &number)) {
         damaged(pack->decoder);
         return 0;
     }
-    pack->position = listpack_next(pack->bytes, pack->position);
     return (uint64_t)number;
 }
 

@@ -43,4 +43,8 @@ void stream_codec_begin_7_2(struct decoding *decoding);
 void stream_codec_begin_8_6(struct decoding *decoding);
 void stream_codec_begin_8_8(struct decoding *decoding);
 
+struct runs;
+/* Returns the most bytes that the entries take in a payload, without visiting each. */
+size_t stream_codec_entries_bytes_max(const struct runs *entries);
+
 #endif

@@ -43,9 +43,7 @@ void stream_fields_begin(struct buffer *fields, uint64_t count) {
 void stream_fields_add(struct buffer *fields, struct span text) {
     char *place = buffer_reserve(fields, VARINT_BYTES_MAX + text.length);
     char *end = varint_write(place, text.length);
-    if (text.length != 0) {
-        memcpy(end, text.bytes, text.length);
-    }
+    bytes_copy_few(end, text.bytes, text.length);
     buffer_commit(fields, (size_t)(end - place) + text.length);
 }
 

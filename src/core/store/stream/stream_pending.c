@@ -2,6 +2,7 @@
 
 #include "base/assertion.h"
 #include "base/compare.h"
+#include "base/structures/sorted_search.h"
 #include "core/store/stream/stream_idle.h"
 
 /* With the run's head a size class of the heap. */
@@ -74,15 +75,18 @@ static void read_record(const struct run_reference *reference, uint32_t index,
     }
 }
 
+static bool id_fits_narrow(const struct run_reference *reference, struct stream_id id) {
+    return id.ms >= reference->base.ms && id.ms - reference->base.ms <= UINT32_MAX &&
+           id.sequence <= UINT32_MAX;
+}
+
 /* The run's form can say it, and its earliest time stays the earliest one. */
 static bool fits(const struct run_reference *reference, const struct pending *pending) {
     const struct run *run = reference->run;
     if ((run->form & FORM_WIDE) != 0) {
         return (run->form & FORM_DELIVERIES) == 0 || (uint64_t)pending->time_ms >= run->mark.ms;
     }
-    bool has_id = pending->id.ms >= reference->base.ms &&
-                  pending->id.ms - reference->base.ms <= UINT32_MAX &&
-                  pending->id.sequence <= UINT32_MAX;
+    bool has_id = id_fits_narrow(reference, pending->id);
     return has_id && ((run->form & FORM_DELIVERIES) == 0 ||
                       ((uint64_t)pending->time_ms >= run->mark.ms &&
                        (uint64_t)pending->time_ms - run->mark.ms <= UINT32_MAX &&
@@ -111,8 +115,23 @@ static void write_record(const struct run_reference *reference, uint32_t index,
     }
 }
 
-/* The first record whose id is not below that one. */
+/* Returns the ID of a narrow record as one number. */
+static uint64_t narrow_key(const void *record) {
+    uint32_t parts[2];
+    memcpy(parts, record, sizeof(parts));
+    return (uint64_t)parts[0] << 32 | parts[1];
+}
+
+/* Returns the first record whose ID is not below that one. */
 static uint32_t search(const struct run_reference *reference, struct stream_id id) {
+    const struct run *run = reference->run;
+    if ((run->form & FORM_WIDE) == 0 && id_fits_narrow(reference, id)) {
+        const struct sorted_records records = {.first = run->bytes,
+                                               .count = reference->count,
+                                               .record_bytes = record_bytes[run->form]};
+        return (uint32_t)sorted_search(records, narrow_key,
+                                       (id.ms - reference->base.ms) << 32 | id.sequence);
+    }
     uint32_t low = 0;
     uint32_t high = reference->count;
     while (low < high) {

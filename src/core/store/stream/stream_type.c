@@ -12,6 +12,8 @@
 #define IN_PRODUCERS ((uint64_t)1 << 62)
 #define PIECE_BITS 32
 #define PIECE_CONSUMERS 64
+/* The type and the numbers that the payload of any stream has. */
+#define NUMBERS_BYTES_MAX (16 * RDB_LENGTH_BYTES_MAX)
 
 _Static_assert(STREAM_NAMES_MAX <= (uint64_t)1 << (62 - PIECE_BITS), "a position names a group");
 
@@ -414,13 +416,30 @@ unsigned stream_element_features(struct span name) {
     return stream_type_is_of_8_8(name) ? FEATURES_STREAMS_8_8 : FEATURES_COLLECTIONS;
 }
 
+static void add_encoded_bytes(struct span name, struct span value, void *bytes) {
+    *(size_t *)bytes += 2 * (name.length + value.length + RDB_STRING_MORE_BYTES_MAX);
+}
+
+/* Estimates the entries from their runs, and the other elements from a walk. That walk begins at
+ * the last run, so that it reaches all that follows the entries. */
+static size_t encoded_bytes_max(const struct entry *entry) {
+    const struct stream_value *stream = stream_of(entry);
+    const uint64_t runs = runs_length(&stream->entries);
+    size_t bytes = NUMBERS_BYTES_MAX + stream_codec_entries_bytes_max(&stream->entries);
+    uint64_t position = runs == 0 ? 0 : runs - 1;
+    do {
+        position = walk(entry, position, add_encoded_bytes, &bytes);
+    } while (position != 0);
+    return bytes;
+}
+
 const struct type stream_type = {
     .name = "stream",
     .encoding = encoding,
     .count = stream_value_count,
     .walk = walk,
     .encode = stream_codec_encode,
-    .has_packed_strings = true,
+    .encoded_bytes_max = encoded_bytes_max,
     .compared = compared,
     .debug_digest = debug_digest,
     .empty = SPAN_LITERAL(""),

@@ -1,7 +1,11 @@
 #include "core/store/payload/value_codec.h"
 
+#include "base/bytes.h"
 #include "base/memory.h"
+#include "base/structures/listpack.h"
 #include "core/store/hash/hash_value.h"
+#include "core/store/image/builder.h"
+#include "core/store/sorted_set/sorted_value.h"
 
 #include "tests/unit/core/store/store_fixture.h"
 #include "tests/unit/unit.h"
@@ -414,6 +418,110 @@ START_TEST(value_extent_says_how_much_of_a_string_is_missing) {
 }
 END_TEST
 
+/* The payloads that are decoded without adding each element, if the limits allow. */
+static const struct shortcut {
+    enum value_type type;
+    struct span head; /* precedes the list pack, or the count and the strings */
+    bool is_pack;
+} shortcuts[] = {
+    {VALUE_LIST, SPAN_LITERAL("\x01"), false},
+    {VALUE_LIST, SPAN_LITERAL("\x12\x01\x02"), true},
+    {VALUE_SET, SPAN_LITERAL("\x02"), false},
+    {VALUE_SET, SPAN_LITERAL("\x14"), true},
+    {VALUE_SORTED_SET, SPAN_LITERAL("\x11"), true},
+};
+
+/* Appends a random payload, and adds the same elements to the builder one by one. */
+static enum value_decode_status draw_payload(const struct shortcut *shortcut, struct random *random,
+                                             struct builder *builder, struct buffer *payload) {
+    static const char *const names[] = {"a", "b", "c", "d", "e",
+                                        "f", "",  "7", "3", "too long a name"};
+    static const char *const scores[] = {"-0", "1", "1.5", "2.50", "3", "4e0", "9007199254740993",
+                                         "inf"};
+    const uint64_t count = 1 + random_below(random, 6);
+    enum value_decode_status status = VALUE_DECODED;
+    struct listpack_writer writer = {.bytes = BUFFER_EMPTY};
+    listpack_writer_open(&writer);
+    buffer_append_span(payload, shortcut->head);
+    if (!shortcut->is_pack) {
+        rdb_length_append(payload, count);
+    }
+    for (uint64_t i = 0; i < count; i++) {
+        const struct span name = span_of_string(names[random_below(random, UNIT_COUNT(names))]);
+        struct span value = shortcut->type == VALUE_LIST ? name : span_of(NULL, 0);
+        char bytes[SCORE_BYTES_MAX];
+        listpack_writer_add(&writer, name);
+        if (!shortcut->is_pack) {
+            rdb_string_append(payload, name, false);
+        }
+        if (shortcut->type == VALUE_SORTED_SET) {
+            const struct span text =
+                span_of_string(scores[random_below(random, UNIT_COUNT(scores))]);
+            double score;
+            ck_assert(number_parse_double(text, &score));
+            listpack_writer_add(&writer, text);
+            value = score_write(bytes, score);
+        }
+        status = status == VALUE_DECODED ? builder_add(builder, name, value) : status;
+    }
+    if (shortcut->is_pack) {
+        rdb_string_append(payload, listpack_writer_finish(&writer), false);
+    }
+    buffer_free(&writer.bytes);
+    return status;
+}
+
+START_TEST(value_codec_decodes_a_collection_as_if_each_element_were_added) {
+    struct store_fixture fixture;
+    struct random random;
+    open_fixture(&fixture);
+    random_seed(&random, 7);
+    fixture.options.list_max_listpack_size = 4;
+    fixture.options.set_max_intset_entries = 2;
+    fixture.options.set_max_listpack_entries = fixture.options.zset_max_listpack_entries = 4;
+    fixture.options.set_max_listpack_value = fixture.options.zset_max_listpack_value = 10;
+    for (size_t i = 0; i < 10000; i++) {
+        const struct shortcut *shortcut = &shortcuts[i % UNIT_COUNT(shortcuts)];
+        struct builder builder;
+        struct buffer payload = BUFFER_EMPTY;
+        struct value_content added = VALUE_CONTENT_EMPTY;
+        struct value_content decoded;
+        builder_open(&builder, fixture.store, shortcut->type);
+        const enum value_decode_status status =
+            builder_finish(&builder, draw_payload(shortcut, &random, &builder, &payload), &added);
+        if (value_decode(fixture.store, buffer_span(&payload), &decoded) != status ||
+            decoded.kind != added.kind || !span_equal(decoded.bytes, added.bytes)) {
+            ck_abort_msg("payload %zu is decoded differently", i);
+        }
+        value_content_free(fixture.store, &added);
+        value_content_free(fixture.store, &decoded);
+        buffer_free(&payload);
+    }
+    close_fixture(&fixture);
+}
+END_TEST
+
+START_TEST(value_codec_writes_a_large_sorted_set_from_its_highest_score) {
+    enum { MEMBERS = 2000 };
+    struct store_fixture fixture;
+    struct buffer payload = BUFFER_EMPTY;
+    open_fixture(&fixture);
+    buffer_append_byte(&payload, RDB_TYPE_SORTED_SET);
+    rdb_length_append(&payload, MEMBERS);
+    for (int64_t i = MEMBERS; i > 0; i--) {
+        rdb_integer_append(&payload, i);
+        bytes_store_double(buffer_reserve(&payload, sizeof(double)), (double)i / 4);
+        buffer_commit(&payload, sizeof(double));
+    }
+    ck_assert_int_eq(restore(&fixture, "key", buffer_span(&payload)), VALUE_DECODED);
+    struct buffer again = dump(&fixture, "key", false);
+    ck_assert(span_equal(buffer_span(&again), buffer_span(&payload)));
+    buffer_free(&again);
+    buffer_free(&payload);
+    close_fixture(&fixture);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         value_codec_takes_every_form_of_a_string,
@@ -427,6 +535,8 @@ int main(void) {
         value_codec_refuses_twins_of_tables_too,
         value_codec_refuses_every_payload_that_is_cut_off,
         value_codec_survives_every_change_of_a_byte,
+        value_codec_decodes_a_collection_as_if_each_element_were_added,
+        value_codec_writes_a_large_sorted_set_from_its_highest_score,
         value_extent_finds_the_end_however_the_bytes_arrive,
         value_extent_says_how_much_of_a_string_is_missing,
     };
