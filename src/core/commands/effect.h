@@ -164,8 +164,8 @@ struct effect {
      * decoded; the next effect deletes it. Or NULL. The log does not know: value is for it alone
      * then. */
     struct place *source;
-    /* list_remove: so many elements at the end where it begins are known to be others. The log does
-     * not know. */
+    /* list_remove: so many elements at the end where it begins are known to be others.
+     * sorted_remove, if `number` is not 0: the first rank of so many members. Never logged. */
     uint64_t skipped;
     int64_t number;
     int64_t expiry_ms; /* ENTRY_NO_EXPIRY: none */

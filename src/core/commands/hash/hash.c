@@ -38,11 +38,16 @@ static void forget_past(struct call *call, struct place *place, struct span fiel
     }
 }
 
+/* Emits an effect that sets a field. Returns 1 if the field is new. */
+static int64_t emit_put(struct call *call, struct place *place, const struct effect *effect) {
+    forget_past(call, place, effect->field);
+    arguments_notify_new(call, place);
+    return call_emit(call, place, effect);
+}
+
 int64_t hash_put(struct call *call, struct place *place, struct span field,
                  const struct timed_value *value, enum event event) {
-    forget_past(call, place, field);
-    arguments_notify_new(call, place);
-    return call_emit(
+    return emit_put(
         call, place,
         &(struct effect){
             .kind = value->expiry_ms == ENTRY_NO_EXPIRY ? EFFECT_HASH_PUT : EFFECT_FIELD_PUT,
@@ -72,11 +77,20 @@ static int64_t put_pairs(struct call *call) {
     if (!call_write_typed(call, call->args[1], VALUE_HASH, &place)) {
         return -1;
     }
+    /* As in Redis, more pairs than a pack may have make a table at once. */
+    const bool is_table =
+        call->args_count / 2 - 1 > place.store->options->hash_max_listpack_entries;
     int64_t added = 0;
     for (uint32_t i = 2; i < call->args_count; i += 2) {
-        bool is_last = i + 2 == call->args_count;
-        added += put(call, &place, call->args[i], call->args[i + 1],
-                     is_last ? EVENT_HSET_ID : EVENT_NONE);
+        added += emit_put(call, &place,
+                          &(struct effect){
+                              .kind = EFFECT_HASH_PUT,
+                              .event = i + 2 == call->args_count ? EVENT_HSET_ID : EVENT_NONE,
+                              .is_table = is_table && i == 2,
+                              .field = call->args[i],
+                              .value = call->args[i + 1],
+                              .expiry_ms = ENTRY_NO_EXPIRY,
+                          });
     }
     return added;
 }

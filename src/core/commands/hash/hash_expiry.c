@@ -3,6 +3,9 @@
 #include "core/commands/arguments.h"
 #include "core/commands/hash/hash_arguments.h"
 #include "core/store/features.h"
+#include "core/store/fields.h"
+
+#define PREFETCHED_FIELDS 16
 
 /* Numbers of the replies, one for each field. */
 enum {
@@ -12,6 +15,25 @@ enum {
     DONE = 1,
     DELETED = 2,
 };
+
+/* Prefetches the next fields of a large hash together, so that their cache misses overlap. To be
+ * called before each argument `i`. */
+static void prefetch_fields(const struct hash_changes *changes,
+                            const struct hash_arguments *arguments, uint32_t i) {
+    if ((i - arguments->first) % PREFETCHED_FIELDS != 0 || i + 1 == arguments->end) {
+        return;
+    }
+    const struct entry *entry = place_entry(changes->place);
+    const struct table *table = entry == NULL ? NULL : type_of(entry)->table(entry);
+    struct table_prospect prospects[PREFETCHED_FIELDS];
+    uint32_t count = 0;
+    for (; table != NULL && count < PREFETCHED_FIELDS && i + count < arguments->end; count++) {
+        prospects[count] = (struct table_prospect){
+            .table = table,
+            .hash = fields_hash(changes->place->store, changes->call->args[i + count])};
+    }
+    table_prefetch(prospects, count, 1);
+}
 
 /* ---- HEXPIRE and its kin ---- */
 
@@ -94,6 +116,7 @@ static void set_expiry(struct call *call, int64_t base_ms, int64_t unit_ms) {
     struct hash_changes changes = {.call = call, .place = &place};
     reply_array(call->reply, arguments.end - arguments.first);
     for (uint32_t i = arguments.first; i < arguments.end; i++) {
+        prefetch_fields(&changes, &arguments, i);
         reply_integer(call->reply, expire_field(&changes, call->args[i], &arguments));
     }
     hash_changes_end(&changes);
@@ -173,6 +196,7 @@ static void hpersist(struct call *call) {
     for (uint32_t i = arguments.first; i < arguments.end; i++) {
         char scratch[HASH_SCRATCH_BYTES];
         struct timed_value found;
+        prefetch_fields(&changes, &arguments, i);
         if (!hash_find_at(call, &place, call->args[i], scratch, &found)) {
             reply_integer(call->reply, NO_SUCH_FIELD);
         } else if (found.expiry_ms == ENTRY_NO_EXPIRY) {

@@ -14,6 +14,7 @@ bool set_read(struct call *call, uint32_t i, struct set_view *set) {
     bool is_wrong;
     struct span key = call->args[i];
     set->entry = call_read_typed(call, key, VALUE_SET, &is_wrong);
+    set->finger = (struct set_finger){.count = 0};
     set->store = call_store(call, call->first_key == i ? call->first_slot : slot_of_key(key));
     return !is_wrong;
 }
@@ -37,31 +38,38 @@ static void change_member(struct call *call, struct place *place, const struct c
               &(struct effect){.kind = change->kind, .event = change->event, .field = member});
 }
 
-/* Does it to all members behind the key that are there (to be removed) or are not (to be added).
- * Answers how many these are, or -1 when the reply says why not. A member is changed when the next
- * one is found: the last one carries the event. */
+/* Adds or removes the members that follow the key. Returns how many of them changed, or -1 after
+ * an error reply.
+ *
+ * An applied effect counts as a write, for example for WATCH. So members are only looked up until
+ * one has to change. An effect is recorded when the next one is known, because the last one carries
+ * the event. */
 static int64_t change_members(struct call *call, struct place *place, const struct change *change) {
     if (!call_write_typed(call, call->args[1], VALUE_SET, place)) {
         return -1;
     }
-    const struct change silent = {.kind = change->kind};
-    bool removes = change->kind == EFFECT_SET_REMOVE;
-    int64_t changed = 0;
-    uint32_t waiting = 0;
-    for (uint32_t i = 2; i < call->args_count; i++) {
-        if (place_has(place, call->args[i]) != removes ||
-            (waiting != 0 && span_equal(call->args[waiting], call->args[i]))) {
-            continue;
-        }
-        if (waiting != 0) {
-            change_member(call, place, &silent, call->args[waiting]);
-        }
-        waiting = i;
-        changed++;
+    const bool removes = change->kind == EFFECT_SET_REMOVE;
+    uint32_t i = 2;
+    while (i < call->args_count && place_has(place, call->args[i]) != removes) {
+        i++;
     }
-    if (waiting != 0) {
-        change_member(call, place, change, call->args[waiting]);
+    if (i == call->args_count) {
+        return 0;
     }
+    arguments_notify_new(call, place);
+    struct effect unrecorded = {.kind = change->kind, .field = call->args[i]};
+    struct effect next = unrecorded;
+    int64_t changed = effect_apply(place, &unrecorded);
+    while (++i < call->args_count && place->cell != NULL) {
+        next.field = call->args[i];
+        if (effect_apply(place, &next) != 0) {
+            call_record(call, place, &unrecorded);
+            unrecorded.field = next.field;
+            changed++;
+        }
+    }
+    unrecorded.event = change->event;
+    call_record(call, place, &unrecorded);
     return changed;
 }
 

@@ -19,13 +19,15 @@ extern const struct command set_algebra_commands[];
 struct set_view {
     struct store *store;
     const struct entry *entry; /* NULL: there is no such key */
+    struct set_finger finger;
 };
 
 /* Finds the set at args[i]. False: it has another type, and the reply says so. */
 bool set_read(struct call *call, uint32_t i, struct set_view *set);
 
-static inline bool set_view_has(const struct set_view *set, struct span member) {
-    return set->entry != NULL && set_value_has(set->store, set->entry, member);
+/* The set must not have changed since set_read(). */
+static inline bool set_view_has(struct set_view *set, struct span member) {
+    return set->entry != NULL && set_value_has_next(set->store, set->entry, member, &set->finger);
 }
 
 static inline size_t set_view_count(const struct set_view *set) {

@@ -89,7 +89,7 @@ static uint64_t count_members(const struct algebra *algebra) {
 }
 
 /* The last one is asked first. */
-static bool any_has(const struct set_view *sets, size_t count, struct span member) {
+static bool any_has(struct set_view *sets, size_t count, struct span member) {
     for (size_t i = count; i != 0; i--) {
         if (set_view_has(&sets[i - 1], member)) {
             return true;

@@ -28,8 +28,14 @@ int64_t sorted_effect_put(struct place *place, const struct effect *effect) {
     return sorted_value_put(place->store, place->cell, effect->field, score_read(effect->value));
 }
 
+/* Removes a member by its name, or several by their ranks. The key goes with the last member. */
 int64_t sorted_effect_remove(struct place *place, const struct effect *effect) {
-    if (place->cell == NULL || !sorted_value_remove(place->store, place->cell, effect->field)) {
+    if (effect->number != 0) {
+        sorted_value_remove_ranks(
+            place->store, place->cell,
+            (struct sorted_ranks){.first = effect->skipped, .count = (uint64_t)effect->number});
+    } else if (place->cell == NULL ||
+               !sorted_value_remove(place->store, place->cell, effect->field)) {
         return 0;
     }
     if (sorted_value_count(table_cell_element(*place->cell)) == 0) {

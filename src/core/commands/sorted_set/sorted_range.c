@@ -4,8 +4,6 @@
 
 #include <math.h>
 
-#define REMOVED_AT_ONCE 64
-
 /* ---- ranges ---- */
 
 /* "(1.5" leaves out members with that score. */
@@ -98,28 +96,31 @@ static void zlexcount(struct call *call) {
 
 /* ---- ZREMRANGEBYRANK, ZREMRANGEBYSCORE, ZREMRANGEBYLEX ---- */
 
-/* Removes members that follow each other, REMOVED_AT_ONCE at most; the event comes with the last.
- * Their names are copied first: they go with them. */
+/* Removes at most SORTED_REMOVED_MAX consecutive members by their ranks. Observers get an effect
+ * with the name of each, so the names are copied first. The last effect carries the event. */
 static void remove_some(struct call *call, struct place *place, const struct sorted_run *run,
                         enum event event) {
     struct sorted_reader reader;
     struct sorted_member member;
     struct buffer names = BUFFER_EMPTY;
-    size_t lengths[REMOVED_AT_ONCE];
+    size_t lengths[SORTED_REMOVED_MAX];
     sorted_reader_open(&reader, place_entry(place), run->rank, false);
     uint64_t count = 0;
     while (count < run->count && sorted_reader_next(&reader, &member)) {
         lengths[count++] = member.name.length;
         buffer_append_span(&names, member.name);
     }
+    effect_apply(place, &(struct effect){.kind = EFFECT_SORTED_REMOVE,
+                                         .skipped = run->rank,
+                                         .number = (int64_t)count});
     const char *name = names.bytes;
     for (uint64_t i = 0; i < count; i++) {
-        call_emit(call, place,
-                  &(struct effect){
-                      .kind = EFFECT_SORTED_REMOVE,
-                      .event = i + 1 == count ? event : EVENT_NONE,
-                      .field = span_of(name, lengths[i]),
-                  });
+        call_record(call, place,
+                    &(struct effect){
+                        .kind = EFFECT_SORTED_REMOVE,
+                        .event = i + 1 == count ? event : EVENT_NONE,
+                        .field = span_of(name, lengths[i]),
+                    });
         name += lengths[i];
     }
     buffer_free(&names);
@@ -135,7 +136,7 @@ void sorted_run_remove(struct call *call, struct place *place, const struct sort
     }
     for (uint64_t left = run->count; left > 0;) {
         struct sorted_run some = {.rank = run->rank,
-                                  .count = left < REMOVED_AT_ONCE ? left : REMOVED_AT_ONCE};
+                                  .count = left < SORTED_REMOVED_MAX ? left : SORTED_REMOVED_MAX};
         left -= some.count;
         remove_some(call, place, &some, left == 0 ? event : EVENT_NONE);
     }

@@ -70,8 +70,14 @@ static int compare(const void *one, const void *other) {
     return span_compare(a->name, b->name);
 }
 
+/* The members of a range are usually in order already. */
 void sorted_result_order(struct sorted_result *result) {
-    if (result->count > 1 && !result->memory.is_exhausted) {
+    size_t ordered = 1;
+    while (ordered < result->count &&
+           compare(&result->members[ordered - 1], &result->members[ordered]) < 0) {
+        ordered++;
+    }
+    if (ordered < result->count && !result->memory.is_exhausted) {
         qsort(result->members, result->count, sizeof(*result->members), compare);
     }
 }
@@ -103,18 +109,14 @@ static bool fits_pack(const struct sorted_result *result, const struct builder *
     return builder->type->fits_pack(builder->store->options, &size);
 }
 
+/* Adds the members, which are in order, to an empty builder. */
 static void build(const struct sorted_result *result, struct builder *builder) {
-    bool is_pack = fits_pack(result, builder);
-    if (!is_pack) {
+    if (!fits_pack(result, builder)) {
         builder->type->unpack(builder->store, &builder->cell);
     }
     for (size_t i = 0; i < result->count; i++) {
         const struct sorted_member *member = &result->members[i];
-        if (is_pack) {
-            sorted_value_put(builder->store, &builder->cell, member->name, member->score);
-        } else {
-            sorted_value_append(builder->store, &builder->cell, member->name, member->score);
-        }
+        sorted_value_append(builder->store, &builder->cell, member->name, member->score);
     }
 }
 

@@ -307,6 +307,18 @@ START_TEST(hash_of_many_fields_is_a_table_with_the_same_replies) {
 }
 END_TEST
 
+START_TEST(hset_with_more_pairs_than_a_pack_may_have_makes_a_table_at_once) {
+    struct call_harness harness;
+    call_harness_open(&harness, families, 2);
+    harness.options.hash_max_listpack_entries = 2;
+    ck_assert_str_eq(call_harness_line(&harness, "HSET h a 1 b 2"), ":2\r\n");
+    ck_assert_str_eq(encoding(&harness, "h"), "listpack");
+    ck_assert_str_eq(call_harness_line(&harness, "HSET h a 1 b 2 a 3"), ":0\r\n");
+    ck_assert_str_eq(encoding(&harness, "h"), "hashtable");
+    call_harness_close(&harness);
+}
+END_TEST
+
 START_TEST(hash_holds_values_that_came_as_blocks) {
     struct call_harness harness;
     call_harness_open(&harness, families, 1);
@@ -611,6 +623,7 @@ int main(void) {
         hincrbyfloat_adds_and_refuses_what_is_no_number_or_infinite,
         hincrbyfloat_converts_a_hash_whose_number_became_too_long_a_text,
         hash_of_many_fields_is_a_table_with_the_same_replies,
+        hset_with_more_pairs_than_a_pack_may_have_makes_a_table_at_once,
         hash_holds_values_that_came_as_blocks,
         hash_that_expired_is_new_when_it_is_set,
         hrandfield_checks_its_arguments_as_redis_does,

@@ -127,6 +127,30 @@ START_TEST(result_is_stored_where_nobody_observes_effects) {
 }
 END_TEST
 
+/* Adds every `step`th integer from -3000 to 3000, and a string. */
+static void add_multiples(struct call_harness *harness, const char *key, int step) {
+    char line[40];
+    for (int number = -3000; number <= 3000; number += step) {
+        snprintf(line, sizeof(line), "SADD %s %d string", key, number);
+        call_harness_line(harness, line);
+    }
+}
+
+START_TEST(large_sets_of_integers_are_combined_across_their_leaves) {
+    struct call_harness harness;
+    call_harness_open(&harness, families, 1);
+    add_multiples(&harness, "two", 2);
+    add_multiples(&harness, "three", 3);
+    add_multiples(&harness, "five", 5);
+    ck_assert_str_eq(call_harness_line(&harness, "SINTERCARD 3 two three five"), ":202\r\n");
+    ck_assert_str_eq(call_harness_line(&harness, "SDIFFSTORE d two three"), ":2000\r\n");
+    ck_assert_str_eq(call_harness_line(&harness, "SUNIONSTORE d two three five"), ":4402\r\n");
+    ck_assert_str_eq(call_harness_line(&harness, "SMISMEMBER two 10 11 12 8 3002 3000 -3002 -3000"),
+                     "*8\r\n:1\r\n:0\r\n:1\r\n:1\r\n:0\r\n:1\r\n:0\r\n:1\r\n");
+    call_harness_close(&harness);
+}
+END_TEST
+
 START_TEST(long_member_is_popped_whole) {
     struct call_harness harness;
     call_harness_open(&harness, families, 1);
@@ -244,6 +268,7 @@ int main(void) {
         spop_removes_what_it_answers_and_all_members_with_the_key,
         stored_result_is_one_effect,
         result_is_stored_where_nobody_observes_effects,
+        large_sets_of_integers_are_combined_across_their_leaves,
         long_member_is_popped_whole,
         algebra_is_right_for_any_sets_whichever_way_is_taken,
     };

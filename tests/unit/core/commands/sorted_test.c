@@ -140,12 +140,32 @@ START_TEST(effects_make_the_same_sets_elsewhere_whatever_the_calls) {
 }
 END_TEST
 
+START_TEST(a_long_range_is_removed_with_an_effect_for_each_member) {
+    struct call_harness harness;
+    call_harness_open(&harness, families, 1);
+    for (int i = 0; i < 1000; i++) {
+        char line[40];
+        snprintf(line, sizeof(line), "ZADD z %d m%d", i, i);
+        call_harness_line(&harness, line);
+    }
+    ck_assert_str_eq(call_harness_line(&harness, "ZREMRANGEBYRANK z 1 700"), ":700\r\n");
+    ck_assert_uint_eq(harness.effects_count, 700);
+    ck_assert_str_eq(harness.events.bytes, "zremrangebyrank z\n");
+    call_harness_line(&harness, "ZPOPMAX z 298");
+    ck_assert_str_eq(call_harness_line(&harness, "ZRANGE z 0 -1"),
+                     "*2\r\n$2\r\nm0\r\n$4\r\nm701\r\n");
+    ck_assert_str_eq(call_harness_line(&harness, "ZMSCORE z m700 m702"), "*2\r\n$-1\r\n$-1\r\n");
+    call_harness_close(&harness);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         the_last_change_of_a_call_carries_its_event,
         what_changes_nothing_has_no_effect,
         the_event_comes_with_the_last_member,
         effects_make_the_same_sets_elsewhere_whatever_the_calls,
+        a_long_range_is_removed_with_an_effect_for_each_member,
     };
     return unit_run(unit_suite("sorted", tests, UNIT_COUNT(tests)));
 }
