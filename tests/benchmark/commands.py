@@ -70,16 +70,18 @@ def rounds_measure(bench: Bench, programs: list[Program], measure: Callable[[Pro
 def row_measure(bench: Bench, servers: dict[str, Server], row: Row, size: Size) -> Figures:
     """The CPU time per run in each round. Peers that reject the row are left out."""
     with ExitStack() as stack:
-        loads = {name: stack.enter_context(closing(Load(server, row, size))) for name, server in servers.items()}
+        loads: dict[str, Load] = {}
         per_key = row.runs_per_key(size)
         runs = min(RUNS_MAX, max(1, CREATED_ELEMENTS_MAX // size.elements) * per_key if per_key else RUNS_MAX)
 
         def estimate(program: Program) -> float:
-            loads[program.name].check()
-            return loads[program.name].cpu_us(min(runs, PIPELINE if size.elements == SMALL.elements else 2))
+            load = loads[program.name] = stack.enter_context(closing(Load(servers[program.name], row, size)))
+            load.check()
+            return load.cpu_us(min(runs, PIPELINE if size.elements == SMALL.elements else 2))
 
         estimates = figures_measure(bench.programs, estimate)
-        runs = min(runs, max(2, round(BATCH_US * bench.seconds / max(max(estimates.values())))))
+        slowest_us = max(rounds[0] for rounds in estimates.values())
+        runs = min(runs, max(2, round(BATCH_US * bench.seconds / slowest_us)))
         programs = [program for program in bench.programs if program.name in estimates]
         return rounds_measure(bench, programs, lambda program: loads[program.name].cpu_us(runs), row)
 
