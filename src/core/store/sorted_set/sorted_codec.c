@@ -59,9 +59,11 @@ uint64_t sorted_codec_encode(const struct entry *entry, uint64_t position, bool 
 
 /* ---- reading ---- */
 
+/* Adds a member. One that is there already, or has no valid score, means damage. */
 static enum value_decode_status add(struct builder *builder, struct span member, double score) {
-    char place[SCORE_BYTES_MAX];
-    return isnan(score) ? VALUE_DAMAGED : builder_add(builder, member, score_write(place, score));
+    return !isnan(score) && sorted_value_load(builder->store, &builder->cell, member, score)
+               ? VALUE_DECODED
+               : VALUE_DAMAGED;
 }
 
 static enum value_decode_status take(struct builder *builder, struct span member,

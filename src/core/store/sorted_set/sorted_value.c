@@ -159,13 +159,6 @@ static void before_change(const struct store *store, const struct large_sorted *
     }
 }
 
-/* Returns whether a new member belongs before all others. A payload has its members in such an
- * order. */
-static bool is_lowest(const struct large_sorted *large, const struct sorted_member *member) {
-    return large->order.count == 0 ||
-           compare_member(member, sequence_get(&large->order, &order_kind, 0).bytes) < 0;
-}
-
 /* Sets the score of a member. Returns true if the member is new. */
 static bool large_put(struct store *store, struct large_sorted *large,
                       const struct sorted_member *member) {
@@ -173,14 +166,11 @@ static bool large_put(struct store *store, struct large_sorted *large,
     struct span score = score_write(place, member->score);
     uint64_t hash = fields_hash(store, member->name);
     struct table_cell *cell = fields_find(&large->members, hash, member->name);
-    const bool is_first = cell == NULL && is_lowest(large, member);
-    if (!is_first) {
-        sequence_fetch(&large->order, hint_of(member->score));
-    }
+    sequence_fetch(&large->order, hint_of(member->score));
     if (cell == NULL) {
         const void *allocation = fields_add(store, &large->members, hash,
                                             &(struct field){.name = member->name, .value = score});
-        order_add(store, large, allocation, is_first ? 0 : find_place(large, member));
+        order_add(store, large, allocation, find_place(large, member));
         return true;
     }
     const void *allocation = table_cell_element(*cell);
@@ -446,6 +436,30 @@ bool sorted_value_put(struct store *store, struct table_cell *cell, struct span 
     const struct entry *entry = table_cell_element(*cell);
     struct sorted_member put = {.name = member, .score = score};
     return is_pack(entry) ? pack_put(store, cell, &put) : large_put(store, large_of(entry), &put);
+}
+
+/* Returns whether the member belongs before all others. */
+static bool is_lowest(const struct large_sorted *large, const struct sorted_member *member) {
+    return large->order.count == 0 ||
+           compare_member(member, sequence_get(&large->order, &order_kind, 0).bytes) < 0;
+}
+
+bool sorted_value_load(struct store *store, struct table_cell *cell, struct span member,
+                       double score) {
+    const struct entry *entry = table_cell_element(*cell);
+    if (is_pack(entry) ||
+        !is_lowest(large_of(entry), &(struct sorted_member){.name = member, .score = score})) {
+        return sorted_value_put(store, cell, member, score);
+    }
+    struct large_sorted *large = large_of(entry);
+    const uint64_t hash = fields_hash(store, member);
+    if (fields_find(&large->members, hash, member) != NULL) {
+        return sorted_value_put(store, cell, member, score);
+    }
+    char place[SCORE_BYTES_MAX];
+    const struct field field = {.name = member, .value = score_write(place, score)};
+    order_add(store, large, fields_add(store, &large->members, hash, &field), 0);
+    return true;
 }
 
 void sorted_value_append(struct store *store, struct table_cell *cell, struct span member,

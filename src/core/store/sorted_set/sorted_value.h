@@ -36,6 +36,9 @@ bool sorted_value_rank(const struct store *store, const struct entry *entry, str
 /* Gives a member a score; true: it is new. It must not point into the set. */
 bool sorted_value_put(struct store *store, struct table_cell *cell, struct span member,
                       double score);
+/* The same, but faster if the scores fall, as they do in a payload. */
+bool sorted_value_load(struct store *store, struct table_cell *cell, struct span member,
+                       double score);
 /* The same for a set in the making, whose members come in order, and none twice. */
 void sorted_value_append(struct store *store, struct table_cell *cell, struct span member,
                          double score);
