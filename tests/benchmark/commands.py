@@ -67,22 +67,33 @@ def rounds_measure(bench: Bench, programs: list[Program], measure: Callable[[Pro
     return figures
 
 
+def runs_calibrate(bench: Bench, loads: list[Load]) -> int:
+    """How many runs take the slowest server about BATCH_US. A few runs overstate the cost of one, so this iterates."""
+    size, per_key = loads[0].size, loads[0].row.runs_per_key(loads[0].size)
+    runs_max = min(RUNS_MAX, max(1, CREATED_ELEMENTS_MAX // size.elements) * per_key) if per_key else RUNS_MAX
+    runs = min(2, runs_max)
+    while runs < runs_max:
+        wanted = round(BATCH_US * bench.seconds / max(load.cpu_us(runs) for load in loads))
+        if wanted < 2 * runs:
+            return min(max(runs, wanted), runs_max)
+        runs = wanted
+    return runs_max
+
+
 def row_measure(bench: Bench, servers: dict[str, Server], row: Row, size: Size) -> Figures:
     """The CPU time per run in each round. Peers that reject the row are left out."""
     with ExitStack() as stack:
         loads: dict[str, Load] = {}
-        per_key = row.runs_per_key(size)
-        runs = min(RUNS_MAX, max(1, CREATED_ELEMENTS_MAX // size.elements) * per_key if per_key else RUNS_MAX)
-
-        def estimate(program: Program) -> float:
-            load = loads[program.name] = stack.enter_context(closing(Load(servers[program.name], row, size)))
-            load.check()
-            return load.cpu_us(min(runs, PIPELINE if size.elements == SMALL.elements else 2))
-
-        estimates = figures_measure(bench.programs, estimate)
-        slowest_us = max(rounds[0] for rounds in estimates.values())
-        runs = min(runs, max(2, round(BATCH_US * bench.seconds / slowest_us)))
-        programs = [program for program in bench.programs if program.name in estimates]
+        for name, server in servers.items():
+            try:
+                load = stack.enter_context(closing(Load(server, row, size)))
+                load.check()
+                loads[name] = load
+            except Refused:
+                if name == TARN:
+                    raise
+        runs = runs_calibrate(bench, list(loads.values()))
+        programs = [program for program in bench.programs if program.name in loads]
         return rounds_measure(bench, programs, lambda program: loads[program.name].cpu_us(runs), row)
 
 
