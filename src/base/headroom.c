@@ -5,6 +5,7 @@
 
 #include <fcntl.h>
 #include <stdatomic.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 /* The reserve is this part of the limit, up to a maximum. */
@@ -65,10 +66,21 @@ static uint64_t left_of(uint64_t limit, uint64_t used) {
                       : minus(limit, used + (part < RESERVE_BYTES_MAX ? part : RESERVE_BYTES_MAX));
 }
 
+/* Whether the bytes would fit even at the peak of resident memory so far. The peak is an upper
+ * bound for the current usage, and is much cheaper to read than /proc. */
+static bool fits_at_peak(size_t bytes, uint64_t resident_max) {
+    struct rusage usage;
+    return getrusage(RUSAGE_SELF, &usage) == 0 && usage.ru_maxrss > 0 &&
+           bytes <= left_of(resident_max, (uint64_t)usage.ru_maxrss * 1024);
+}
+
 /* Whether the bytes fit the limit on resident memory, and this limit on the address space. */
 static bool fits(size_t bytes, uint64_t address_max) {
     const uint64_t resident_max = atomic_load(&resident_limit);
     if (bytes <= HEADROOM_SMALL_BYTES || (resident_max == 0 && address_max == 0)) {
+        return true;
+    }
+    if (address_max == 0 && fits_at_peak(bytes, resident_max)) {
         return true;
     }
     uint64_t usage[USAGE_FIELDS];

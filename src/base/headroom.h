@@ -5,8 +5,8 @@
  * value asks here first.
  *
  * The limits belong to the process, like the allocator. They are unset in tools and simulations,
- * where every answer is yes. A question about more than HEADROOM_SMALL_BYTES reads /proc, which
- * takes some microseconds. Any thread.
+ * where every answer is yes. A question about more than HEADROOM_SMALL_BYTES takes a system
+ * call. Near a limit it also reads /proc, which takes some microseconds. Any thread.
  */
 #ifndef TARN_BASE_HEADROOM_H
 #define TARN_BASE_HEADROOM_H
