@@ -1,6 +1,5 @@
 #include "core/commands/bitmap/bitmap.h"
 
-#include "base/headroom.h"
 #include "base/memory.h"
 #include "core/commands/arguments.h"
 #include "core/commands/bitmap/bits.h"
@@ -228,9 +227,7 @@ static void bitpos(struct call *call) {
 struct operation {
     const char *word; /* as errors say it */
     enum bits_operation combine;
-    bool has_first; /* the others are combined, and the first source comes last */
-    enum bits_operation combine_first;
-    bool is_alone; /* the bits that one source alone has */
+    bool has_first; /* the first source is compared with the others, so two are required */
 };
 
 static const struct operation *parse_operation(struct call *call) {
@@ -239,10 +236,10 @@ static const struct operation *parse_operation(struct call *call) {
         {.word = "OR", .combine = BITS_OR},
         {.word = "XOR", .combine = BITS_XOR},
         {.word = "NOT", .combine = BITS_NOT},
-        {.word = "DIFF", .combine = BITS_OR, .has_first = true, .combine_first = BITS_BEYOND},
-        {.word = "DIFF1", .combine = BITS_OR, .has_first = true, .combine_first = BITS_WITHOUT},
-        {.word = "ANDOR", .combine = BITS_OR, .has_first = true, .combine_first = BITS_AND},
-        {.word = "ONE", .is_alone = true},
+        {.word = "DIFF", .combine = BITS_DIFF, .has_first = true},
+        {.word = "DIFF1", .combine = BITS_DIFF1, .has_first = true},
+        {.word = "ANDOR", .combine = BITS_ANDOR, .has_first = true},
+        {.word = "ONE", .combine = BITS_ONE},
     };
     for (size_t i = 0; i < sizeof(operations) / sizeof(operations[0]); i++) {
         if (span_is(call->args[1], operations[i].word)) {
@@ -283,53 +280,19 @@ static bool measure_sources(struct call *call, size_t *longest) {
     return true;
 }
 
-/* The source becomes the result, with zeros behind it. */
-static void copy_source(struct span source, unsigned char *result, size_t length) {
-    memcpy(result, source.bytes, source.length);
-    memset(result + source.length, 0, length - source.length);
-}
-
-/* False: there is no memory for the bits that several sources have, and the reply says so. */
-static bool find_alone(struct call *call, unsigned char *result, size_t length) {
-    struct block *repeated =
-        call->is_of_primary || headroom_has_pages(2 * length) ? block_try_new(length) : NULL;
-    if (repeated == NULL) {
-        string_reply_no_memory(call);
-        return false;
+/* Computes the result of BITOP. `length` is that of the longest source. */
+static void combine_sources(struct call *call, const struct operation *operation, char *result,
+                            size_t length) {
+    size_t count = call->args_count - FIRST_SOURCE;
+    /* The spans are followed by space for the digits of sources that are stored as integers. */
+    struct span *spans = memory_alloc(count * (sizeof(*spans) + NUMBER_TEXT_BYTES_MAX));
+    char *scratch = (char *)(spans + count);
+    for (size_t i = 0; i < count; i++, scratch += NUMBER_TEXT_BYTES_MAX) {
+        spans[i] = string_at(call, call->args[FIRST_SOURCE + i], scratch);
     }
-    memset(result, 0, length);
-    memset(repeated->bytes, 0, length);
-    for (uint32_t i = FIRST_SOURCE; i < call->args_count; i++) {
-        char scratch[NUMBER_TEXT_BYTES_MAX];
-        bits_count_in(result, (unsigned char *)repeated->bytes,
-                      string_at(call, call->args[i], scratch));
-    }
-    bits_combine(BITS_WITHOUT, result, length, span_of(repeated->bytes, length));
-    block_release(repeated);
-    return true;
-}
-
-/* False: the reply says that there is no memory. */
-static bool combine_sources(struct call *call, const struct operation *operation,
-                            unsigned char *result, size_t length) {
-    if (operation->is_alone) {
-        return find_alone(call, result, length);
-    }
-    uint32_t first = operation->has_first ? FIRST_SOURCE + 1 : FIRST_SOURCE;
-    char scratch[NUMBER_TEXT_BYTES_MAX];
-    for (uint32_t i = first; i < call->args_count; i++) {
-        struct span source = string_at(call, call->args[i], scratch);
-        if (i != first || operation->combine == BITS_NOT) {
-            bits_combine(operation->combine, result, length, source);
-        } else {
-            copy_source(source, result, length);
-        }
-    }
-    if (operation->has_first) {
-        bits_combine(operation->combine_first, result, length,
-                     string_at(call, call->args[FIRST_SOURCE], scratch));
-    }
-    return true;
+    bits_combine(operation->combine,
+                 (struct bits_sources){.spans = spans, .count = count, .length = length}, result);
+    memory_free(spans);
 }
 
 /* Makes the result of BITOP the value of its destination. */
@@ -365,13 +328,11 @@ static void bitop(struct call *call) {
         !measure_sources(call, &length) || !result_size_check(call, length, true)) {
         return;
     }
-    unsigned char small[BLOCK_BYTES_MIN];
+    char small[BLOCK_BYTES_MIN];
     if (length == 0) {
         delete_target(call);
     } else if (length < sizeof(small)) {
-        if (!combine_sources(call, operation, small, length)) {
-            return;
-        }
+        combine_sources(call, operation, small, length);
         put_result(call, span_of(small, length), NULL);
     } else {
         struct block *block = block_try_new(length);
@@ -379,10 +340,7 @@ static void bitop(struct call *call) {
             string_reply_no_memory(call);
             return;
         }
-        if (!combine_sources(call, operation, (unsigned char *)block->bytes, length)) {
-            block_release(block);
-            return;
-        }
+        combine_sources(call, operation, block->bytes, length);
         block->length = length;
         put_result(call, block_span(block), block);
         block_release(block);

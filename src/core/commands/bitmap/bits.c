@@ -1,80 +1,39 @@
 #include "core/commands/bitmap/bits.h"
 
 #include "base/assertion.h"
+#include "core/commands/bitmap/bit_kernels.h"
 
-#define WORD_BYTES sizeof(uint64_t)
-/* So many words may be counted before the eight byte-wide counters are full: each grows by 8 at
- * most. */
-#define COUNTED_WORDS_MAX 31
-
-static uint64_t word_at(const void *bytes) {
-    uint64_t word;
-    memcpy(&word, bytes, sizeof(word));
-    return word;
+static const struct bit_kernels *kernels(void) {
+    return bit_kernels_for(cpu_best_vectors());
 }
 
 /* ---- counting ---- */
 
-/* Each byte of the answer is the number of ones in that byte. */
-static uint64_t byte_counts(uint64_t word) {
-    word -= word >> 1 & UINT64_C(0x5555555555555555);
-    word = (word & UINT64_C(0x3333333333333333)) + (word >> 2 & UINT64_C(0x3333333333333333));
-    return (word + (word >> 4)) & UINT64_C(0x0f0f0f0f0f0f0f0f);
-}
-
-static uint64_t sum_of_bytes(uint64_t word) {
-    word = (word & UINT64_C(0x00ff00ff00ff00ff)) + (word >> 8 & UINT64_C(0x00ff00ff00ff00ff));
-    return word * UINT64_C(0x0001000100010001) >> 48;
-}
-
-static uint64_t count_bytes(const char *bytes, size_t length) {
-    uint64_t count = 0;
-    size_t at = 0;
-    while (length - at >= WORD_BYTES) {
-        size_t words = (length - at) / WORD_BYTES;
-        words = words < COUNTED_WORDS_MAX ? words : COUNTED_WORDS_MAX;
-        uint64_t counts = 0;
-        for (size_t i = 0; i < words; i++) {
-            counts += byte_counts(word_at(bytes + at + i * WORD_BYTES));
-        }
-        count += sum_of_bytes(counts);
-        at += words * WORD_BYTES;
-    }
-    uint64_t rest = 0;
-    memcpy(&rest, bytes + at, length - at);
-    return count + sum_of_bytes(byte_counts(rest));
-}
-
-static uint64_t count_byte(unsigned byte) {
-    return sum_of_bytes(byte_counts(byte));
-}
-
+/* Counts whole bytes, and subtracts the bits of the first and last byte that are out of range. */
 uint64_t bits_count(struct span bytes, uint64_t first, uint64_t last) {
     ASSERT(first <= last && last / 8 < bytes.length);
     size_t first_byte = first / 8;
     size_t last_byte = last / 8;
-    uint64_t whole = count_bytes(bytes.bytes + first_byte, last_byte - first_byte + 1);
+    uint64_t whole =
+        kernels()->count(span_of(bytes.bytes + first_byte, last_byte - first_byte + 1));
     unsigned before = (unsigned char)bytes.bytes[first_byte] & ~(0xffU >> first % 8);
     unsigned behind = (unsigned char)bytes.bytes[last_byte] & (0x7fU >> last % 8);
-    return whole - count_byte(before) - count_byte(behind);
+    return whole - (unsigned)__builtin_popcount(before << 8 | behind);
 }
 
 /* ---- finding ---- */
 
+/* Only the first byte needs a mask: a match after the last bit is rejected at the end. */
 uint64_t bits_find(struct span bytes, bool value, uint64_t first, uint64_t last) {
     ASSERT(first <= last && last / 8 < bytes.length);
-    uint64_t other_word = value ? 0 : UINT64_MAX;
-    unsigned other_byte = (unsigned char)other_word;
+    unsigned other_byte = value ? 0 : 0xff;
     size_t last_byte = last / 8;
     size_t at = first / 8;
     unsigned found = ((unsigned char)bytes.bytes[at] ^ other_byte) & (0xffU >> first % 8);
-    while (found == 0) {
-        if (at == last_byte) {
+    if (found == 0) {
+        at += 1 + kernels()->skip(span_of(bytes.bytes + at + 1, last_byte - at), !value);
+        if (at > last_byte) {
             return BITS_NONE;
-        }
-        at++;
-        while (last_byte - at >= WORD_BYTES && word_at(bytes.bytes + at) == other_word) {
-            at += WORD_BYTES;
         }
         found = (unsigned char)bytes.bytes[at] ^ other_byte;
     }
@@ -126,79 +85,43 @@ void bits_field_write(unsigned char *bytes, unsigned shift, unsigned bits, uint6
 
 /* ---- combining ---- */
 
-static uint64_t combined(enum bits_operation operation, uint64_t a, uint64_t b) {
-    switch (operation) {
-    case BITS_AND:
-        return a & b;
-    case BITS_OR:
-        return a | b;
-    case BITS_XOR:
-        return a ^ b;
-    case BITS_NOT:
-        return ~b;
-    case BITS_WITHOUT:
-        return a & ~b;
-    case BITS_BEYOND:
-        return b & ~a;
+/* Removes the sources that end at or before `at`, and keeps the order of the others. Returns the
+ * length of the shortest remaining one. */
+static size_t remove_ended(struct bits_sources *sources, size_t at) {
+    size_t shortest = sources->length;
+    size_t kept = 0;
+    for (size_t i = 0; i < sources->count; i++) {
+        struct span source = sources->spans[i];
+        if (source.length > at) {
+            sources->spans[kept++] = source;
+            shortest = source.length < shortest ? source.length : shortest;
+        }
     }
-    ASSERT(false);
+    sources->count = kept;
+    return shortest;
 }
 
-/* Inlined once per operation, so that no loop asks which it is. */
-static inline __attribute__((always_inline)) void
-combine(enum bits_operation operation, unsigned char *result, const char *source, size_t length) {
+/* The result is computed in segments, each of which extends to the end of the shortest remaining
+ * source. A source that has ended consists of zeros, which matters only for AND and for the first
+ * source of the operations that treat it differently. */
+void bits_combine(enum bits_operation operation, struct bits_sources sources, char *result) {
+    ASSERT(sources.count != 0);
+    const size_t count = sources.count;
+    const size_t first_length = sources.spans[0].length;
+    const size_t limit =
+        operation == BITS_DIFF || operation == BITS_ANDOR ? first_length : sources.length;
     size_t at = 0;
-    for (; length - at >= WORD_BYTES; at += WORD_BYTES) {
-        uint64_t word = combined(operation, word_at(result + at), word_at(source + at));
-        memcpy(result + at, &word, sizeof(word));
+    while (at < limit) {
+        size_t end = remove_ended(&sources, at);
+        ASSERT(sources.count != 0);
+        if (operation == BITS_AND && sources.count != count) {
+            break;
+        }
+        struct bit_segment segment = {
+            .sources = sources.spans, .count = sources.count, .start = at, .end = end};
+        kernels()->combine(operation == BITS_DIFF1 && at >= first_length ? BITS_OR : operation,
+                           segment, result);
+        at = end;
     }
-    for (; at < length; at++) {
-        result[at] = (unsigned char)combined(operation, result[at], (unsigned char)source[at]);
-    }
-}
-
-void bits_combine(enum bits_operation operation, unsigned char *result, size_t length,
-                  struct span source) {
-    ASSERT(source.length <= length);
-    switch (operation) {
-    case BITS_AND:
-        combine(BITS_AND, result, source.bytes, source.length);
-        memset(result + source.length, 0, length - source.length);
-        return;
-    case BITS_OR:
-        combine(BITS_OR, result, source.bytes, source.length);
-        return;
-    case BITS_XOR:
-        combine(BITS_XOR, result, source.bytes, source.length);
-        return;
-    case BITS_NOT:
-        combine(BITS_NOT, result, source.bytes, source.length);
-        memset(result + source.length, 0xff, length - source.length);
-        return;
-    case BITS_WITHOUT:
-        combine(BITS_WITHOUT, result, source.bytes, source.length);
-        return;
-    case BITS_BEYOND:
-        combine(BITS_BEYOND, result, source.bytes, source.length);
-        memset(result + source.length, 0, length - source.length);
-        return;
-    }
-    ASSERT(false);
-}
-
-void bits_count_in(unsigned char *seen, unsigned char *repeated, struct span source) {
-    size_t at = 0;
-    for (; source.length - at >= WORD_BYTES; at += WORD_BYTES) {
-        uint64_t word = word_at(source.bytes + at);
-        uint64_t before = word_at(seen + at);
-        uint64_t both = word_at(repeated + at) | (word & before);
-        word |= before;
-        memcpy(repeated + at, &both, sizeof(both));
-        memcpy(seen + at, &word, sizeof(word));
-    }
-    for (; at < source.length; at++) {
-        unsigned char byte = (unsigned char)source.bytes[at];
-        repeated[at] |= byte & seen[at];
-        seen[at] |= byte;
-    }
+    memset(result + at, 0, sources.length - at);
 }

@@ -22,21 +22,27 @@ size_t bits_field_bytes(unsigned shift, unsigned bits);
 uint64_t bits_field_read(const unsigned char *bytes, unsigned shift, unsigned bits);
 void bits_field_write(unsigned char *bytes, unsigned shift, unsigned bits, uint64_t value);
 
+/* The operations of BITOP. */
 enum bits_operation {
     BITS_AND,
     BITS_OR,
     BITS_XOR,
-    BITS_NOT,     /* the opposite of source, whatever result was */
-    BITS_WITHOUT, /* of result, what is not in source */
-    BITS_BEYOND,  /* of source, what was not in result */
+    BITS_NOT,
+    BITS_DIFF,  /* set in the first source, and in none of the others */
+    BITS_DIFF1, /* set in any of the others, but not in the first source */
+    BITS_ANDOR, /* set in the first source, and in any of the others */
+    BITS_ONE,   /* set in exactly one source */
 };
 
-/* result becomes (result operation source), bit by bit, over `length` bytes; a shorter source
- * ends in zeros. */
-void bits_combine(enum bits_operation operation, unsigned char *result, size_t length,
-                  struct span source);
-/* For bits that are in one source alone: `seen` has those that were in any source so far,
- * `repeated` those that were in several. Both are as long as the source, or longer. */
-void bits_count_in(unsigned char *seen, unsigned char *repeated, struct span source);
+/* The operands of BITOP. BITS_NOT takes one source, and the other operations at least one. */
+struct bits_sources {
+    struct span *spans;
+    size_t count;
+    size_t length; /* of the longest source; shorter ones are padded with zeros */
+};
+
+/* Writes the sources.length bytes of the result, which must not overlap a source. The array of
+ * spans is used as scratch space. The time is proportional to the total length of the sources. */
+void bits_combine(enum bits_operation operation, struct bits_sources sources, char *result);
 
 #endif

@@ -22,17 +22,38 @@ bool hyperloglog_string(struct call *call, const struct entry *entry, struct spa
 
 /* ---- writing a changed copy ---- */
 
-static size_t first_difference(struct span a, struct span b) {
-    const size_t step = 64;
+/* Strings are compared in blocks of this size, and then in words and in bytes. */
+#define COMPARED_BYTES 512
+
+/* Returns the number of equal bytes at the start of two arrays. */
+static size_t common_prefix(const char *a, const char *b, size_t length) {
     size_t at = 0;
-    while (at + step <= a.length && at + step <= b.length &&
-           memcmp(a.bytes + at, b.bytes + at, step) == 0) {
-        at += step;
+    while (length - at >= COMPARED_BYTES && memcmp(a + at, b + at, COMPARED_BYTES) == 0) {
+        at += COMPARED_BYTES;
     }
-    while (at < a.length && at < b.length && a.bytes[at] == b.bytes[at]) {
+    while (length - at >= sizeof(uint64_t) && bytes_load_u64(a + at) == bytes_load_u64(b + at)) {
+        at += sizeof(uint64_t);
+    }
+    while (at < length && a[at] == b[at]) {
         at++;
     }
     return at;
+}
+
+/* Returns the length of two arrays without the equal bytes at their end. */
+static size_t trim_common_suffix(const char *a, const char *b, size_t length) {
+    while (length >= COMPARED_BYTES &&
+           memcmp(a + length - COMPARED_BYTES, b + length - COMPARED_BYTES, COMPARED_BYTES) == 0) {
+        length -= COMPARED_BYTES;
+    }
+    while (length >= sizeof(uint64_t) && bytes_load_u64(a + length - sizeof(uint64_t)) ==
+                                             bytes_load_u64(b + length - sizeof(uint64_t))) {
+        length -= sizeof(uint64_t);
+    }
+    while (length != 0 && a[length - 1] == b[length - 1]) {
+        length--;
+    }
+    return length;
 }
 
 bool hyperloglog_put(struct call *call, struct place *place, const struct registers_copy *copy,
@@ -49,15 +70,14 @@ bool hyperloglog_put(struct call *call, struct place *place, const struct regist
         struct span before = value_string(entry, scratch);
         effect.expiry_ms = entry_expiry(entry);
         if (before.length <= now.length) {
-            size_t first = first_difference(before, now);
-            size_t end = now.length;
-            while (end > first && before.length == now.length &&
-                   before.bytes[end - 1] == now.bytes[end - 1]) {
-                end--;
+            size_t first = common_prefix(before.bytes, now.bytes, before.length);
+            size_t length = now.length - first;
+            if (before.length == now.length) {
+                length = trim_common_suffix(before.bytes + first, now.bytes + first, length);
             }
             effect.kind = EFFECT_STRING_PATCH;
             effect.number = (int64_t)first;
-            effect.value = span_of(now.bytes + first, end - first);
+            effect.value = span_of(now.bytes + first, length);
             if (!string_reserve(call, place, now.length)) {
                 return false;
             }
@@ -272,7 +292,7 @@ static void count_one(struct call *call) {
 
 /* The registers of several keys, raised to the highest rank that any of them has. */
 struct merge {
-    uint8_t ranks[REGISTERS_COUNT];
+    _Alignas(REGISTERS_RANKS_ALIGNMENT) uint8_t ranks[REGISTERS_COUNT];
     bool has_dense;
 };
 
@@ -310,28 +330,14 @@ static void pfcount(struct call *call) {
     if (!merge_keys(call, &merge)) {
         return;
     }
-    struct rank_counts ranks = {{0}};
-    for (uint32_t i = 0; i < REGISTERS_COUNT; i++) {
-        ranks.counts[merge.ranks[i]]++;
-    }
+    struct rank_counts ranks;
+    registers_count_merged(merge.ranks, &ranks);
     reply_integer(call->reply, (int64_t)cardinality_estimate(&ranks));
 }
 
 /* ---- PFMERGE ---- */
 
-/* Raises the copy's registers one by one, as redis-server does: how runs are cut depends on it. */
-static void raise_merged(const struct call *call, const struct merge *merge,
-                         struct registers_copy *copy) {
-    size_t sparse_bytes_max = (size_t)call->environment->options->hll_sparse_max_bytes;
-    struct registers_start start = {0};
-    for (uint32_t i = 0; i < REGISTERS_COUNT; i++) {
-        if (merge->ranks[i] != 0) {
-            struct register_rank put = {.index = i, .rank = merge->ranks[i]};
-            registers_raise(copy, &put, sparse_bytes_max, &start);
-        }
-    }
-}
-
+/* The destination is one of the merged keys, so the merged ranks include its own. */
 static void pfmerge(struct call *call) {
     struct merge merge;
     struct place place;
@@ -349,9 +355,11 @@ static void pfmerge(struct call *call) {
         }
     }
     if (merge.has_dense) {
-        registers_make_dense(&copy); /* merge_keys() has found it sound. */
+        registers_write_dense(&copy, merge.ranks);
+    } else {
+        registers_raise_all(&copy, merge.ranks,
+                            (size_t)call->environment->options->hll_sparse_max_bytes);
     }
-    raise_merged(call, &merge, &copy);
     registers_forget_estimate(&copy);
     if (hyperloglog_put(call, &place, &copy, EVENT_PFADD_ID)) {
         reply_ok(call->reply);

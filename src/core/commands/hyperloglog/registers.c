@@ -2,12 +2,11 @@
 
 #include "base/assertion.h"
 #include "base/bytes.h"
+#include "core/commands/hyperloglog/rank_kernels.h"
 
 #define FORM_AT 4
 #define FORM_DENSE 0
 #define FORM_SPARSE 1
-#define RANK_BITS 6
-#define RANK_MASK 63U
 #define ESTIMATE_IS_OLD (UINT64_C(1) << 63)
 
 /* Limits of one run in the sparse form. */
@@ -18,6 +17,8 @@
 #define SPLIT_BYTES_MAX 5
 /* Runs behind a change that are joined if they can be. */
 #define JOIN_RUNS 5
+/* A search that starts closer to its register than this goes run by run. */
+#define SKIPPED_REGISTERS_MIN 256U
 
 static const char magic[] = {'H', 'Y', 'L', 'L'};
 
@@ -39,6 +40,10 @@ bool registers_estimate(struct span string, uint64_t *estimate) {
 }
 
 /* ---- the dense form ---- */
+
+static const struct rank_kernels *kernels(void) {
+    return rank_kernels_for(cpu_best_vectors());
+}
 
 /* Four registers are three bytes. */
 #define GROUP_REGISTERS 4
@@ -79,11 +84,16 @@ static void put_dense(struct registers_copy *copy, const struct register_rank *p
 
 /* ---- the sparse form ---- */
 
+/* Decodes a run whose rank is not 0. */
+static inline struct registers_run rank_run(unsigned byte) {
+    return (struct registers_run){
+        .rank = (uint8_t)((byte >> 2 & 0x1f) + 1), .count = (byte & 3) + 1, .bytes = 1};
+}
+
 static inline struct registers_run read_run(struct span string, size_t at) {
     unsigned first = (unsigned char)string.bytes[at];
     if ((first & 0x80) != 0) {
-        return (struct registers_run){
-            .rank = (uint8_t)((first >> 2 & 0x1f) + 1), .count = (first & 3) + 1, .bytes = 1};
+        return rank_run(first);
     }
     if ((first & 0x40) == 0) {
         return (struct registers_run){.count = first + 1, .bytes = 1};
@@ -129,7 +139,7 @@ struct walk {
     uint32_t first; /* register of the next run */
 };
 
-static bool walk_next(struct walk *walk, struct registers_run *run) {
+static inline bool walk_next(struct walk *walk, struct registers_run *run) {
     if (walk->at >= walk->string.length) {
         return false;
     }
@@ -147,55 +157,91 @@ static bool walk_is_whole(const struct walk *walk) {
     return walk->first == REGISTERS_COUNT && walk->at >= walk->string.length;
 }
 
+/* Passes a whole block of runs. Returns false, without moving, if too few bytes are left or if the
+ * runs would extend beyond the first `registers_max` registers. */
+static inline bool walk_next_block(struct walk *walk, const struct rank_kernels *chosen,
+                                   uint32_t registers_max, struct sparse_block *block) {
+    if (walk->at + SPARSE_BLOCK_BYTES > walk->string.length) {
+        return false;
+    }
+    *block = chosen->scan(walk->string.bytes + walk->at);
+    if (walk->first + block->registers > registers_max) {
+        return false;
+    }
+    walk->at += block->bytes;
+    walk->first += block->registers;
+    return true;
+}
+
 /* ---- reading both ---- */
 
-bool registers_count_ranks(struct span string, struct rank_counts *ranks) {
+/* Computes the histogram of a sparse string. Returns false if its runs are damaged. */
+static bool count_sparse(struct span string, struct rank_counts *ranks) {
     *ranks = (struct rank_counts){{0}};
-    if (!registers_is_dense(string)) {
-        struct walk walk = {.string = string, .at = REGISTERS_HEADER_BYTES};
-        struct registers_run run;
-        while (walk_next(&walk, &run)) {
+    const struct rank_kernels *chosen = kernels();
+    struct walk walk = {.string = string, .at = REGISTERS_HEADER_BYTES};
+    struct sparse_block block;
+    while (walk_next_block(&walk, chosen, REGISTERS_COUNT, &block)) {
+        const char *bytes = string.bytes + walk.at - block.bytes;
+        for (uint32_t mask = block.rank_runs; mask != 0; mask &= mask - 1) {
+            struct registers_run run =
+                rank_run((unsigned char)bytes[(unsigned)__builtin_ctz(mask)]);
             ranks->counts[run.rank] += run.count;
         }
-        return walk_is_whole(&walk);
     }
-    /* Registers beside each other are counted apart: they often have the same rank. */
-    struct rank_counts apart[GROUP_REGISTERS] = {{{0}}};
-    for (uint32_t i = 0; i < REGISTERS_COUNT; i += GROUP_REGISTERS) {
-        uint32_t group = read_group(string.bytes + group_at(i));
-        for (unsigned j = 0; j < GROUP_REGISTERS; j++) {
-            apart[j].counts[group >> RANK_BITS * j & RANK_MASK]++;
-        }
+    /* All other registers of these blocks have rank 0. */
+    uint32_t raised = 0;
+    for (unsigned rank = 1; rank <= RUN_RANK_MAX; rank++) {
+        raised += ranks->counts[rank];
     }
-    for (unsigned rank = 0; rank <= RANK_MASK; rank++) {
-        for (unsigned j = 0; j < GROUP_REGISTERS; j++) {
-            ranks->counts[rank] += apart[j].counts[rank];
-        }
+    ranks->counts[0] = walk.first - raised;
+    struct registers_run run;
+    while (walk_next(&walk, &run)) {
+        ranks->counts[run.rank] += run.count;
     }
+    return walk_is_whole(&walk);
+}
+
+bool registers_count_ranks(struct span string, struct rank_counts *ranks) {
+    if (!registers_is_dense(string)) {
+        return count_sparse(string, ranks);
+    }
+    _Alignas(REGISTERS_RANKS_ALIGNMENT) uint8_t unpacked[REGISTERS_COUNT] = {0};
+    kernels()->merge(unpacked, string.bytes + REGISTERS_HEADER_BYTES);
+    kernels()->count(ranks, unpacked);
     return true;
+}
+
+void registers_count_merged(const uint8_t *ranks, struct rank_counts *counts) {
+    kernels()->count(counts, ranks);
 }
 
 static void raise_to(uint8_t *rank, unsigned other) {
     *rank = *rank < other ? (uint8_t)other : *rank;
 }
 
-bool registers_merge(struct span string, uint8_t *ranks) {
-    if (!registers_is_dense(string)) {
-        struct walk walk = {.string = string, .at = REGISTERS_HEADER_BYTES};
-        struct registers_run run;
-        while (walk_next(&walk, &run)) {
-            for (uint32_t i = walk.first - run.count; run.rank != 0 && i < walk.first; i++) {
-                raise_to(&ranks[i], run.rank);
+/* Raises the ranks to those of a sparse string. Returns false if its runs are damaged. */
+static bool merge_sparse(struct span string, uint8_t *ranks) {
+    struct walk walk = {.string = string, .at = REGISTERS_HEADER_BYTES};
+    struct registers_run run;
+    while (walk_next(&walk, &run)) {
+        if (run.rank != 0) {
+            /* Nearly all of these runs have one register. */
+            uint8_t *last = &ranks[walk.first - 1];
+            raise_to(last, run.rank);
+            for (uint32_t i = 1; UNLIKELY(i < run.count); i++) {
+                raise_to(last - i, run.rank);
             }
         }
-        return walk_is_whole(&walk);
     }
-    for (uint32_t i = 0; i < REGISTERS_COUNT; i += GROUP_REGISTERS) {
-        uint32_t group = read_group(string.bytes + group_at(i));
-        for (unsigned j = 0; j < GROUP_REGISTERS; j++) {
-            raise_to(&ranks[i + j], group >> RANK_BITS * j & RANK_MASK);
-        }
+    return walk_is_whole(&walk);
+}
+
+bool registers_merge(struct span string, uint8_t *ranks) {
+    if (!registers_is_dense(string)) {
+        return merge_sparse(string, ranks);
     }
+    kernels()->merge(ranks, string.bytes + REGISTERS_HEADER_BYTES);
     return true;
 }
 
@@ -223,6 +269,12 @@ void registers_forget_estimate(struct registers_copy *copy) {
     bytes_store_u64(estimate, bytes_load_u64(estimate) | ESTIMATE_IS_OLD);
 }
 
+void registers_write_dense(struct registers_copy *copy, const uint8_t *ranks) {
+    copy->bytes[FORM_AT] = FORM_DENSE;
+    copy->length = REGISTERS_DENSE_BYTES;
+    kernels()->pack((char *)copy->bytes + REGISTERS_HEADER_BYTES, ranks);
+}
+
 bool registers_make_dense(struct registers_copy *copy) {
     if (registers_is_dense(registers_string(copy))) {
         return true;
@@ -231,14 +283,7 @@ bool registers_make_dense(struct registers_copy *copy) {
     if (!registers_merge(registers_string(copy), ranks)) {
         return false;
     }
-    copy->bytes[FORM_AT] = FORM_DENSE;
-    copy->length = REGISTERS_DENSE_BYTES;
-    memset(copy->bytes + REGISTERS_HEADER_BYTES, 0, copy->length - REGISTERS_HEADER_BYTES);
-    for (uint32_t i = 0; i < REGISTERS_COUNT; i++) {
-        if (ranks[i] != 0) {
-            put_dense(copy, &(struct register_rank){.index = i, .rank = ranks[i]});
-        }
-    }
+    registers_write_dense(copy, ranks);
     return true;
 }
 
@@ -250,10 +295,33 @@ struct found {
     struct registers_run run;
 };
 
+/* Moves the start of a search forward by whole blocks, to the last run of the last block that
+ * find() would pass entirely. */
+static struct registers_start skip_blocks(struct span string, uint32_t index,
+                                          struct registers_start start) {
+    if (index < start.first + SKIPPED_REGISTERS_MIN) {
+        return start;
+    }
+    const struct rank_kernels *chosen = kernels();
+    struct walk walk = {.string = string,
+                        .at = start.at != 0 ? start.at : REGISTERS_HEADER_BYTES,
+                        .first = start.first};
+    struct sparse_block block;
+    size_t last = 0;
+    while (walk_next_block(&walk, chosen, index - RUN_RANK_COUNT_MAX, &block)) {
+        last =
+            walk.at - block.bytes + (SPARSE_BLOCK_BYTES - 1U - (unsigned)__builtin_clz(block.runs));
+    }
+    if (last == 0) {
+        return start;
+    }
+    return (struct registers_start){.at = last, .first = walk.first - read_run(string, last).count};
+}
+
 /* False: there is no such register. Damage behind it goes unnoticed, as in redis-server. */
 static bool find(struct span string, uint32_t index, struct registers_start *start,
                  struct found *found) {
-    struct registers_start passed = *start;
+    struct registers_start passed = skip_blocks(string, index, *start);
     size_t at = passed.at != 0 ? passed.at : REGISTERS_HEADER_BYTES;
     uint32_t first = passed.first;
     /* A change joins at most so many registers: it will not reach these runs. */
@@ -346,6 +414,26 @@ enum registers_status registers_raise(struct registers_copy *copy, const struct 
     splice(copy, found.at, removed, split, length);
     join(copy, found.before != 0 ? found.before : REGISTERS_HEADER_BYTES);
     return REGISTERS_RAISED;
+}
+
+/* The sparse form is changed one register at a time, because the boundaries of its runs depend on
+ * the order of changes. The dense form depends only on the ranks. */
+void registers_raise_all(struct registers_copy *copy, const uint8_t *ranks,
+                         size_t sparse_bytes_max) {
+    struct registers_start start = {0};
+    for (uint32_t i = 0; i < REGISTERS_COUNT; i += sizeof(uint64_t)) {
+        uint64_t word = bytes_load_u64(ranks + i);
+        while (word != 0 && !registers_is_dense(registers_string(copy))) {
+            unsigned byte = (unsigned)__builtin_ctzll(word) / 8;
+            struct register_rank put = {.index = i + byte, .rank = ranks[i + byte]};
+            registers_raise(copy, &put, sparse_bytes_max, &start);
+            word &= ~(UINT64_C(0xff) << 8 * byte);
+        }
+        if (word != 0) {
+            registers_write_dense(copy, ranks);
+            return;
+        }
+    }
 }
 
 enum registers_status registers_compare(struct span string, const struct register_rank *put,

@@ -29,6 +29,8 @@
 #define REGISTERS_DENSE_BYTES (REGISTERS_HEADER_BYTES + REGISTERS_COUNT * 6 / 8)
 /* No sound sparse form is longer: it has two bytes for each register at most. */
 #define REGISTERS_BYTES_MAX (REGISTERS_HEADER_BYTES + REGISTERS_COUNT * 2)
+/* An array of ranks may have any alignment, but this one is fastest. */
+#define REGISTERS_RANKS_ALIGNMENT 64
 
 /* Whether the string is a HyperLogLog by its header and length. Its runs may still be damaged. */
 bool registers_is_header(struct span string);
@@ -42,6 +44,8 @@ bool registers_estimate(struct span string, uint64_t *estimate);
 bool registers_count_ranks(struct span string, struct rank_counts *ranks);
 /* Raises each of REGISTERS_COUNT ranks to the string's. False: the runs are damaged. */
 bool registers_merge(struct span string, uint8_t *ranks);
+/* Computes the histogram of REGISTERS_COUNT ranks, such as those from registers_merge(). */
+void registers_count_merged(const uint8_t *ranks, struct rank_counts *counts);
 
 /* ---- changing a dense string in place ---- */
 
@@ -72,6 +76,9 @@ void registers_forget_estimate(struct registers_copy *copy);
 /* False: the runs are damaged, and nothing has changed. */
 bool registers_make_dense(struct registers_copy *copy);
 
+/* Replaces the registers with REGISTERS_COUNT ranks in the dense form, and keeps the header. */
+void registers_write_dense(struct registers_copy *copy, const uint8_t *ranks);
+
 enum registers_status {
     REGISTERS_SAME, /* the register has this rank or a higher one */
     REGISTERS_RAISED,
@@ -90,7 +97,11 @@ struct registers_start {
  * along, or NULL. */
 enum registers_status registers_raise(struct registers_copy *copy, const struct register_rank *put,
                                       size_t sparse_bytes_max, struct registers_start *start);
-/* Whether that would change a string. start: of the string, moved along. */
+/* Has the effect of registers_raise() for each of REGISTERS_COUNT ranks, in order. The copy must be
+ * sound, and none of its ranks may be higher than the new one. */
+void registers_raise_all(struct registers_copy *copy, const uint8_t *ranks,
+                         size_t sparse_bytes_max);
+/* Whether registers_raise() would change a string. start: of the string, moved along. */
 enum registers_status registers_compare(struct span string, const struct register_rank *put,
                                         struct registers_start *start);
 

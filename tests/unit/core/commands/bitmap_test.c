@@ -1,6 +1,7 @@
 #include "core/commands/bitmap/bitmap.h"
 
 #include "base/memory.h"
+#include "core/commands/bitmap/bits.h"
 #include "core/commands/string/string.h"
 #include "core/store/value.h"
 #include "tests/unit/core/commands/call_harness.h"
@@ -323,6 +324,80 @@ START_TEST(bitop_compares_the_first_source_with_the_others) {
 }
 END_TEST
 
+/* Returns one byte of the result, by the definition of each operation. */
+static char combined_byte(enum bits_operation operation, const struct bits_sources *sources,
+                          size_t at) {
+    int first = at < sources->spans[0].length ? (unsigned char)sources->spans[0].bytes[at] : 0;
+    int all = first;
+    int odd = first;
+    int others = 0;
+    int repeated = 0;
+    for (size_t i = 1; i < sources->count; i++) {
+        int byte = at < sources->spans[i].length ? (unsigned char)sources->spans[i].bytes[at] : 0;
+        repeated |= byte & (first | others);
+        all &= byte;
+        odd ^= byte;
+        others |= byte;
+    }
+    const int results[] = {
+        [BITS_AND] = all,
+        [BITS_OR] = first | others,
+        [BITS_XOR] = odd,
+        [BITS_NOT] = ~first,
+        [BITS_DIFF] = first & ~others,
+        [BITS_DIFF1] = others & ~first,
+        [BITS_ANDOR] = first & others,
+        [BITS_ONE] = odd & ~repeated,
+    };
+    return (char)results[operation];
+}
+
+START_TEST(sources_of_different_lengths_combine_as_byte_by_byte) {
+    enum { SOURCES_MAX = 40, BYTES_MAX = 1000, SHIFT_MAX = 64 };
+    struct random random;
+    random_seed(&random, 12);
+    char pool[2 * BYTES_MAX];
+    for (size_t i = 0; i < sizeof(pool); i++) {
+        pool[i] = (char)random_next(&random);
+    }
+    for (unsigned round = 0; round < 2000; round++) {
+        enum bits_operation operation = round % (BITS_ONE + 1);
+        size_t count_min = operation >= BITS_DIFF && operation <= BITS_ANDOR ? 2 : 1;
+        size_t count_max = random_below(&random, 8) == 0 ? SOURCES_MAX : 5;
+        size_t count = count_min + random_below(&random, count_max - count_min + 1);
+        struct span spans[SOURCES_MAX];
+        struct bits_sources sources = {.spans = spans, .count = operation == BITS_NOT ? 1 : count};
+        for (size_t i = 0; i < sources.count; i++) {
+            size_t length = random_below(&random, random_below(&random, 5) == 0 ? 3 : BYTES_MAX);
+            spans[i] = span_of(pool + random_below(&random, BYTES_MAX), length);
+            sources.length = length > sources.length ? length : sources.length;
+        }
+        char space[SHIFT_MAX + BYTES_MAX];
+        memset(space, '?', sizeof(space));
+        char *result = space + random_below(&random, SHIFT_MAX);
+        struct span scratch[SOURCES_MAX];
+        struct bits_sources copy = sources;
+        copy.spans = memcpy(scratch, spans, sources.count * sizeof(spans[0]));
+        bits_combine(operation, copy, result);
+        for (size_t at = 0; at < sources.length; at++) {
+            ck_assert_msg(result[at] == combined_byte(operation, &sources, at),
+                          "round %u, byte %zu", round, at);
+        }
+        ck_assert(result[sources.length] == '?');
+    }
+}
+END_TEST
+
+START_TEST(bitop_keeps_the_digits_of_integer_sources_apart) {
+    struct call_harness harness;
+    call_harness_open(&harness, families, 1);
+    SAYS(&harness, "MSET a 11 b 22 c 40", OK);
+    SAYS(&harness, "BITOP OR t a b c", ":2\r\n");
+    SAYS(&harness, "GET t", "$2\r\n73\r\n");
+    call_harness_close(&harness);
+}
+END_TEST
+
 START_TEST(bitop_that_compares_needs_two_sources) {
     static const struct line_case cases[] = {
         {"SETBIT a 0 1", ":0\r\n"},
@@ -602,6 +677,8 @@ int main(void) {
         counting_and_finding_agree_with_bits_one_by_one,
         bitop_pads_short_sources_with_zeros,
         bitop_compares_the_first_source_with_the_others,
+        sources_of_different_lengths_combine_as_byte_by_byte,
+        bitop_keeps_the_digits_of_integer_sources_apart,
         bitop_that_compares_needs_two_sources,
         bitop_of_nothing_deletes_the_target,
         bitop_puts_a_raw_string_without_expiry,

@@ -258,6 +258,114 @@ START_TEST(a_search_that_goes_on_finds_what_one_from_the_start_finds) {
 }
 END_TEST
 
+/* Writes a sound sparse string with runs of all kinds, and the ranks that it stands for. The second
+ * bytes of long runs resemble every kind of first byte. */
+static void random_runs(struct random *random, struct registers_copy *copy, uint8_t *ranks) {
+    registers_new(copy);
+    copy->length = REGISTERS_HEADER_BYTES;
+    uint64_t long_share = random_below(random, 10);
+    uint64_t count_max = UINT64_C(4) << random_below(random, 9);
+    for (uint32_t first = 0; first < REGISTERS_COUNT;) {
+        uint32_t rest = REGISTERS_COUNT - first;
+        unsigned stored = (unsigned)random_below(random, count_max < rest ? count_max : rest);
+        unsigned rank = 0;
+        if (random_below(random, 10) < long_share) {
+            copy->bytes[copy->length++] = (unsigned char)(0x40 | stored >> 8);
+            copy->bytes[copy->length++] = (unsigned char)stored;
+        } else if (random_below(random, 2) == 0) {
+            stored %= 64;
+            copy->bytes[copy->length++] = (unsigned char)stored;
+        } else {
+            stored %= 4;
+            rank = 1 + (unsigned)random_below(random, random_below(random, 2) == 0 ? 2 : 32);
+            copy->bytes[copy->length++] = (unsigned char)(0x80 | (rank - 1) << 2 | stored);
+        }
+        memset(ranks + first, (int)rank, stored + 1);
+        first += stored + 1;
+    }
+}
+
+START_TEST(any_sequence_of_runs_is_counted_merged_and_searched) {
+    struct random random;
+    random_seed(&random, 7);
+    for (int round = 0; round < 300; round++) {
+        struct registers_copy copy;
+        uint8_t ranks[REGISTERS_COUNT];
+        random_runs(&random, &copy, ranks);
+        struct span string = registers_string(&copy);
+        expect_ranks(&copy, ranks);
+        struct rank_counts expected;
+        struct rank_counts found;
+        registers_count_merged(ranks, &expected);
+        ck_assert(registers_count_ranks(string, &found));
+        ck_assert_mem_eq(&found, &expected, sizeof(found));
+        for (int i = 0; i < 100; i++) {
+            struct register_rank put = {.index = (uint32_t)random_below(&random, REGISTERS_COUNT),
+                                        .rank = (uint8_t)(1 + random_below(&random, 2))};
+            ck_assert_int_eq(registers_compare(string, &put, &(struct registers_start){0}),
+                             ranks[put.index] < put.rank ? REGISTERS_RAISED : REGISTERS_SAME);
+        }
+
+        /* Surplus runs must be rejected before they are written past the end of the ranks. */
+        size_t surplus = 1 + random_below(&random, 20);
+        if (copy.length + surplus <= sizeof(copy.bytes)) {
+            memset(copy.bytes + copy.length, 0x83, surplus);
+            string.length += surplus;
+            ck_assert(!registers_count_ranks(string, &found));
+            ck_assert(!registers_merge(string, ranks));
+        }
+        string.length = copy.length - 2;
+        ck_assert(!registers_count_ranks(string, &found));
+        ck_assert(!registers_merge(string, ranks));
+    }
+}
+END_TEST
+
+START_TEST(raising_all_registers_gives_the_bytes_of_raising_each) {
+    struct random random;
+    random_seed(&random, 8);
+    for (int round = 0; round < 60; round++) {
+        struct registers_copy each;
+        uint8_t ranks[REGISTERS_COUNT];
+        random_runs(&random, &each, ranks);
+        struct registers_copy all = each;
+        for (uint64_t i = random_below(&random, 500); i != 0; i--) {
+            uint8_t *rank = &ranks[random_below(&random, REGISTERS_COUNT)];
+            *rank = *rank < 32 || round % 4 == 0 ? (uint8_t)(*rank + 1) : *rank;
+        }
+        size_t limit = each.length + random_below(&random, 1000);
+        struct registers_start start = {0};
+        for (uint32_t i = 0; i < REGISTERS_COUNT; i++) {
+            if (ranks[i] != 0) {
+                registers_raise(&each, &(struct register_rank){i, ranks[i]}, limit, &start);
+            }
+        }
+        registers_raise_all(&all, ranks, limit);
+        ck_assert(span_equal(registers_string(&all), registers_string(&each)));
+        expect_ranks(&all, ranks);
+    }
+}
+END_TEST
+
+START_TEST(a_merge_logs_only_the_bytes_that_changed) {
+    struct call_harness harness;
+    open_harness(&harness, 1);
+    add_numbers(&harness, "k", 1, 5000);
+    unsigned changes = 0;
+    for (unsigned i = 5001; i <= 5100; i++) {
+        add_numbers(&harness, "other", i, i);
+        SAYS(&harness, "PFMERGE k other", "+OK\r\n");
+        ck_assert_uint_eq(harness.effects_count, 1);
+        ck_assert_uint_le(harness.effects[0].value_length, 2);
+        changes += harness.effects[0].value_length != 0;
+        add_numbers(&harness, "k", i, i);
+        ck_assert_str_eq(harness.reply.bytes, ":0\r\n");
+    }
+    ck_assert_uint_gt(changes, 50);
+    call_harness_close(&harness);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         estimates_are_those_of_redis_server,
@@ -268,6 +376,9 @@ int main(void) {
         damaged_strings_are_refused,
         both_forms_hold_what_an_array_holds,
         a_search_that_goes_on_finds_what_one_from_the_start_finds,
+        any_sequence_of_runs_is_counted_merged_and_searched,
+        raising_all_registers_gives_the_bytes_of_raising_each,
+        a_merge_logs_only_the_bytes_that_changed,
     };
     return unit_run(unit_suite("hyperloglog", tests, UNIT_COUNT(tests)));
 }
