@@ -15,6 +15,12 @@ const struct option_table *const config_tables[CONFIG_TABLE_COUNT] = {
     &cluster_option_table, &tls_option_table,    &unused_option_table, &later_option_table,
 };
 
+/* Returns the bit that stands for the length of a name in a set of lengths. */
+static uint64_t length_bit(size_t length) {
+    return UINT64_C(1) << length % 64;
+}
+
+/* Adds an entry for each option of the table, with its default value. */
 static void entries_add(struct config *config, const struct option_table *table, void *options) {
     for (size_t i = 0; i < table->count; i++) {
         const struct option *row = &table->rows[i];
@@ -24,6 +30,8 @@ static void entries_add(struct config *config, const struct option_table *table,
         struct config_entry *entry = &config->entries[config->count];
         config->count++;
         *entry = (struct config_entry){.row = row, .source_text = BUFFER_EMPTY};
+        entry->name_lengths = length_bit(strlen(row->name)) |
+                              (row->alias == NULL ? 0 : length_bit(strlen(row->alias)));
         entry->owns_place = row->offset == OPTION_NO_FIELD;
         entry->place = entry->owns_place ? memory_alloc_zeroed(option_place_bytes(row))
                                          : option_place(row, options);
@@ -204,9 +212,17 @@ static struct config_entry entry_as_shown(const struct config *config, struct co
     return entry;
 }
 
+/* A pattern without wildcards matches only names of its own length, so most options are skipped. */
 void config_get(const struct config *config, const struct span *patterns, size_t count,
                 config_found found, void *context) {
+    uint64_t lengths = 0;
+    for (size_t i = 0; i < count; i++) {
+        lengths |= is_plain(patterns[i]) ? length_bit(patterns[i].length) : UINT64_MAX;
+    }
     for (size_t i = 0; i < config->count; i++) {
+        if ((config->entries[i].name_lengths & lengths) == 0) {
+            continue;
+        }
         const struct config_entry entry = entry_as_shown(config, config->entries[i]);
         get_name(&entry, entry.row->name, patterns, count, found, context);
         if (entry.row->alias != NULL) {
