@@ -25,10 +25,14 @@ void buffer_append_string(struct buffer *buffer, const char *string) {
 void buffer_format_arguments(struct buffer *buffer, const char *format, va_list arguments) {
     va_list again;
     va_copy(again, arguments);
-    int length = vsnprintf(NULL, 0, format, arguments);
+    /* Most texts fit the spare capacity, and are thus formatted only once. */
+    const size_t spare = buffer->capacity - buffer->length;
+    const int length =
+        vsnprintf(spare == 0 ? NULL : buffer->bytes + buffer->length, spare, format, arguments);
     ASSERT(length >= 0);
-    char *place = buffer_reserve(buffer, (size_t)length + 1);
-    vsnprintf(place, (size_t)length + 1, format, again);
+    if ((size_t)length >= spare) {
+        vsnprintf(buffer_reserve(buffer, (size_t)length + 1), (size_t)length + 1, format, again);
+    }
     va_end(again);
     buffer_commit(buffer, (size_t)length);
 }

@@ -2,8 +2,6 @@
 
 #include "core/access/categories.h"
 
-#include <stdio.h>
-
 struct flag_word {
     unsigned flag;
     const char *word;
@@ -60,13 +58,16 @@ static void reply_words(struct reply *reply, unsigned flags, const struct flag_w
     reply_set_at(reply, mark, found);
 }
 
+/* Replies with the set of ACL categories in `flags`. */
 static void reply_categories(struct reply *reply, unsigned flags) {
     struct reply_mark mark = reply_mark_here(reply);
     size_t found = 0;
     for (const struct category *category = categories; category->name != NULL; category++) {
         if ((flags & category->flag) != 0) {
-            char text[32];
-            snprintf(text, sizeof(text), "@%s", category->name);
+            char text[32] = "@";
+            const size_t length = strlen(category->name);
+            ASSERT(length + 2 <= sizeof(text));
+            memcpy(text + 1, category->name, length + 1);
             reply_status(reply, text);
             found++;
         }

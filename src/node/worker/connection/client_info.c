@@ -11,6 +11,9 @@
 #include "node/worker/state/subscriptions.h"
 #include "node/worker/state/trackers.h"
 
+/* With this much spare capacity, buffer_format() formats each part of a line only once. */
+#define LINE_BYTES_USUAL 512
+
 void client_info_flags(const struct connection *connection, bool has_lost,
                        char text[CLIENT_FLAGS_BYTES]) {
     const struct {
@@ -124,6 +127,7 @@ static void append_memory(struct buffer *text, const struct connection *connecti
 
 /* Appends the fields that Redis has, without a newline. */
 static void append(struct buffer *text, const struct connection *connection, bool has_lost) {
+    buffer_reserve(text, LINE_BYTES_USUAL);
     append_identity(text, connection, has_lost);
     buffer_append_string(text, connection->client.follows_redirects ? " capa=r" : "");
     append_memory(text, connection);
