@@ -61,7 +61,9 @@ bool watch_table_relocate(struct watch_table *watches, struct relocation *reloca
  * cannot move. It is allocated outside the heap's slabs, which it would keep from being freed. */
 static struct watch *hold(struct watch_table *watches, struct heap *heap, uint32_t database,
                           struct span key) {
-    struct table_cell *cell = find(watches, database, key);
+    const uint64_t hash = hash_of(database, key, watches->secret);
+    const struct table_cell *cell =
+        table_find(&watches->table, hash, equal, &(struct sought){database, key});
     if (cell != NULL) {
         struct watch *watch = table_cell_element(*cell);
         watch->watchers++;
@@ -83,7 +85,7 @@ static struct watch *hold(struct watch_table *watches, struct heap *heap, uint32
     memcpy(watch->key, key.bytes, key.length);
     list_init(&watch->queue);
     list_init(&watch->ready);
-    table_insert(&watches->table, heap, hash_of(database, key, watches->secret), watch);
+    table_insert(&watches->table, heap, hash, watch);
     take_steps(watches, heap);
     watches->heap_bytes += heap->used_bytes - bytes_before;
     return watch;
@@ -99,14 +101,13 @@ uint64_t watch_add(struct watch_table *watches, struct heap *heap, uint32_t data
     return watch->version;
 }
 
-void watch_release(struct watch_table *watches, struct heap *heap, struct watch *watch) {
-    if (--watch->watchers > 0) {
-        return;
-    }
+/* Frees the watch in this cell, which has no watchers left. */
+static void remove_watch(struct watch_table *watches, struct heap *heap, uint64_t hash,
+                         struct table_cell *cell) {
+    struct watch *watch = table_cell_element(*cell);
+    ASSERT(watch->watchers == 0);
     size_t bytes_before = heap->used_bytes;
-    uint64_t hash = element_hash(watch, watches);
-    struct sought sought = {.database = watch->database, .key = key_of(watch)};
-    table_remove(&watches->table, heap, hash, table_find(&watches->table, hash, equal, &sought));
+    table_remove(&watches->table, heap, hash, cell);
     list_remove(&watch->ready);
     heap_unaccount(heap, memory_block_bytes(watch));
     memory_free(watch);
@@ -114,14 +115,26 @@ void watch_release(struct watch_table *watches, struct heap *heap, struct watch 
     watches->heap_bytes += heap->used_bytes - bytes_before;
 }
 
+void watch_release(struct watch_table *watches, struct heap *heap, struct watch *watch) {
+    if (--watch->watchers == 0) {
+        const uint64_t hash = element_hash(watch, watches);
+        struct sought sought = {.database = watch->database, .key = key_of(watch)};
+        remove_watch(watches, heap, hash, table_find(&watches->table, hash, equal, &sought));
+    }
+}
+
 void watch_drop(struct watch_table *watches, struct heap *heap, uint32_t database,
                 struct span key) {
-    const struct table_cell *cell = find(watches, database, key);
+    const uint64_t hash = hash_of(database, key, watches->secret);
+    struct table_cell *cell =
+        table_find(&watches->table, hash, equal, &(struct sought){database, key});
     ASSERT(cell != NULL);
     struct watch *watch = table_cell_element(*cell);
     ASSERT(watch->readers > 0);
     watches->watched_keys -= --watch->readers == 0;
-    watch_release(watches, heap, watch);
+    if (--watch->watchers == 0) {
+        remove_watch(watches, heap, hash, cell);
+    }
 }
 
 static const struct watch *watch_of(const struct watch_table *watches, uint32_t database,
