@@ -8,14 +8,13 @@
 #include <string.h>
 
 #define BUCKET_BYTES sizeof(struct table_bucket)
-#define SHORT_BUCKET_BYTES offsetof(struct table_bucket, cells[1])
 #define SEGMENT_BUCKETS (UINT32_C(1) << TABLE_SEGMENT_BITS)
 #define SEGMENT_STEP_BUCKETS (SEGMENT_BUCKETS / 4)
 #define GROUP_SEGMENTS (UINT32_C(1) << TABLE_GROUP_BITS)
 #define CHILD_CELLS_MIN 2
 
 _Static_assert(sizeof(struct table_bucket) == CACHE_LINE_BYTES, "a bucket is a cache line");
-_Static_assert(SHORT_BUCKET_BYTES == 16, "table_matches() reads this much");
+_Static_assert(TABLE_SHORT_BUCKET_BYTES == 16, "table_matches() reads this much");
 _Static_assert(sizeof(struct table) == 16, "slot headers are small");
 
 struct group {
@@ -90,7 +89,7 @@ static void **segment_of(struct table *table, uint32_t index) {
  * changes in a few large steps, which waste little compared with the full segments. */
 static size_t last_segment_bytes(const struct table *table, uint32_t bucket_count) {
     if (bucket_count == 1 && table->element_count <= 1) {
-        return SHORT_BUCKET_BYTES;
+        return TABLE_SHORT_BUCKET_BYTES;
     }
     size_t buckets = (bucket_count - 1) % SEGMENT_BUCKETS + 1;
     if (bucket_count > TABLE_FLAT_BUCKETS) {
@@ -125,7 +124,7 @@ static struct table_bucket *bucket_add(struct table *table, struct heap *heap) {
     *segment = heap_realloc(heap, *segment, before == 0 ? 0 : last_segment_bytes(table, index),
                             last_segment_bytes(table, index + 1));
     struct table_bucket *bucket = (struct table_bucket *)*segment + before;
-    memset(bucket, 0, index == 0 ? SHORT_BUCKET_BYTES : BUCKET_BYTES);
+    memset(bucket, 0, index == 0 ? TABLE_SHORT_BUCKET_BYTES : BUCKET_BYTES);
     return bucket;
 }
 
@@ -558,15 +557,14 @@ static void *chain_element(const struct table_bucket *bucket, uint32_t place) {
 /* Most draws take several tries: the waits for their buckets overlap. */
 #define RANDOM_TRIES_AT_ONCE 8
 
-/* Draws buckets, and prefetches their children through the last cell. A table's only bucket may
- * lack that cell. */
+/* Draws buckets, and prefetches their children through the last cell. */
 static void fetch_any(const struct table *table, struct random *random,
                       const struct table_bucket *buckets[RANDOM_TRIES_AT_ONCE]) {
     for (int i = 0; i < RANDOM_TRIES_AT_ONCE; i++) {
         buckets[i] = table_bucket(table, (uint32_t)random_below(random, table->bucket_count));
         __builtin_prefetch(buckets[i]);
     }
-    for (int i = 0; i < RANDOM_TRIES_AT_ONCE && table->bucket_count > 1; i++) {
+    for (int i = 0; i < RANDOM_TRIES_AT_ONCE; i++) {
         __builtin_prefetch(table_cell_element(buckets[i]->cells[TABLE_CHILD_CELL]));
     }
 }
@@ -574,6 +572,9 @@ static void fetch_any(const struct table *table, struct random *random,
 void *table_random(const struct table *table, struct random *random) {
     if (table->element_count == 0) {
         return NULL;
+    }
+    if (table->bucket_count == 1) {
+        return chain_element(table->root, (uint32_t)random_below(random, table->element_count));
     }
     /* A bucket and a place in it, both by chance, until there is an element: each has the same
      * chance, but for those of a chain longer than the places, which have a little less. */
@@ -701,20 +702,19 @@ bool table_drain(struct table *table, struct heap *heap, size_t count,
 
 /* ---- statistics ---- */
 
-/* Returns the size of the buckets, without their children. */
-static size_t buckets_bytes(const struct table *table) {
+size_t table_buckets_bytes(const struct table *table) {
     return table->bucket_count == 1 ? last_segment_bytes(table, 1)
                                     : table->bucket_count * BUCKET_BYTES;
 }
 
 size_t table_bytes(const struct table *table) {
-    size_t buckets = buckets_bytes(table);
+    size_t buckets = table_buckets_bytes(table);
     size_t by_elements = (size_t)table->element_count * TABLE_ELEMENT_BYTES;
     return buckets > by_elements ? buckets : by_elements;
 }
 
 void table_statistics_read(const struct table *table, struct table_statistics *statistics) {
-    *statistics = (struct table_statistics){.size_bytes = buckets_bytes(table),
+    *statistics = (struct table_statistics){.size_bytes = table_buckets_bytes(table),
                                             .buckets = table->bucket_count};
     const uint32_t most = TABLE_BUCKET_CELLS * 4;
     for (uint32_t index = 0; index < table->bucket_count; index++) {

@@ -94,6 +94,7 @@ struct table_elements {
     const void *context;
 };
 
+#define TABLE_SHORT_BUCKET_BYTES offsetof(struct table_bucket, cells[1])
 #define TABLE_EMPTY ((struct table){.root = NULL, .bucket_count = 0, .element_count = 0})
 
 static inline uint8_t table_tag(uint64_t hash) {
@@ -264,6 +265,8 @@ struct table_statistics {
     uint32_t chains[TABLE_BUCKET_CELLS * 4 + 1]; /* buckets by elements, the last: that or more */
 };
 void table_statistics_read(const struct table *table, struct table_statistics *statistics);
+/* Returns the size of the buckets, without their children. */
+size_t table_buckets_bytes(const struct table *table);
 /* The bytes alone, without the walk over all buckets. Children are estimated. */
 size_t table_bytes(const struct table *table);
 

@@ -34,14 +34,9 @@ static size_t sparse_bytes(const struct database *database) {
            references * sizeof(struct slot_reference);
 }
 
-/* Returns the sorted references of a sparse database. */
-static struct slot_reference *sorted(const struct database *database) {
-    return database->hashed + database->hash_mask + 1;
-}
-
 /* Returns the number of the first sorted reference at or after the slot. */
 static uint32_t sorted_seek(const struct database *database, uint32_t index) {
-    const struct slot_reference *references = sorted(database);
+    const struct slot_reference *references = database_sorted(database);
     uint32_t low = 0;
     uint32_t high = database->sparse_count;
     while (low < high) {
@@ -57,12 +52,12 @@ static uint32_t sorted_seek(const struct database *database, uint32_t index) {
 
 /* Returns the number of keys in the slot of the sorted reference with this number. */
 static uint32_t sorted_keys(const struct database *database, uint32_t number) {
-    return database->tables[sorted(database)[number].position].element_count;
+    return database->tables[database_sorted(database)[number].position].element_count;
 }
 
 /* Returns that slot's expiry bound. The database must have `expiries`. */
 static const struct slot_expiry *sorted_expiry(const struct database *database, uint32_t number) {
-    return &database->expiries[sorted(database)[number].position];
+    return &database->expiries[database_sorted(database)[number].position];
 }
 
 /* ---- lifecycle ---- */
@@ -125,6 +120,11 @@ size_t database_bytes(const struct database *database) {
            (database->expiries == NULL ? 0 : array_length(database) * sizeof(struct slot_expiry));
 }
 
+size_t database_tables_bytes(const struct database *database) {
+    const size_t by_keys = database->keys * TABLE_ELEMENT_BYTES;
+    return database->buckets_bytes > by_keys ? database->buckets_bytes : by_keys;
+}
+
 uint32_t database_filled_slots(const struct database *database) {
     uint32_t count = 0;
     for (uint32_t i = 0; database_is_dense(database) && i * 64 < database->slot_count; i++) {
@@ -149,7 +149,7 @@ static uint32_t add_reference(struct database *database, uint32_t index, uint32_
         probe = database_next_probe(probe);
     }
     database->hashed[probe & database->hash_mask] = reference;
-    sorted(database)[number] = reference;
+    database_sorted(database)[number] = reference;
     return reference.position;
 }
 
@@ -157,7 +157,7 @@ struct table *database_add_table(struct database *database, uint32_t index) {
     ASSERT(index < database->slot_count);
     ASSERT(database->sparse_count < database->sparse_capacity);
     const uint32_t number = sorted_seek(database, index);
-    struct slot_reference *gap = &sorted(database)[number];
+    struct slot_reference *gap = &database_sorted(database)[number];
     ASSERT(number == database->sparse_count || gap->index != index);
     memmove(gap + 1, gap, (database->sparse_count - number) * sizeof(*gap));
     struct table *table = &database->tables[add_reference(database, index, number)];
@@ -193,6 +193,21 @@ static struct slot_content content_at(const struct database *database, uint32_t 
     };
 }
 
+/* Adds a whole table to the counts, or subtracts it if `sign` is -1. */
+static inline void count_table(struct database *database, uint32_t index, const struct table *table,
+                               int sign) {
+    database->keys += (uint64_t)sign * table->element_count;
+    database->buckets_bytes += (uint64_t)sign * table_buckets_bytes(table);
+    if (database->groups != NULL) {
+        database->groups->keys[index / STORE_GROUP_SLOTS] += (uint32_t)sign * table->element_count;
+    }
+    if (database_is_dense(database)) {
+        uint64_t *word = &database->groups->non_empty[index / 64];
+        const uint64_t bit = UINT64_C(1) << index % 64;
+        *word = sign > 0 ? *word | bit : *word & ~bit;
+    }
+}
+
 struct slot_content database_take_slot(struct database *database, uint32_t index) {
     const uint32_t position = position_of(database, index);
     const struct slot_content content = content_at(database, position);
@@ -200,8 +215,7 @@ struct slot_content database_take_slot(struct database *database, uint32_t index
     if (database->expiries != NULL) {
         database->expiries[position] = NO_SLOT_EXPIRY;
     }
-    database_count_removed(database, index, &database->tables[position],
-                           content.table.element_count);
+    count_table(database, index, &content.table, -1);
     database->volatile_keys -= content.expiry.volatile_count;
     database->expiring_hashes -= content.expiry.expiring_hashes;
     return content;
@@ -212,7 +226,7 @@ static inline void fill_slot(struct database *database, struct slot_reference sl
                              const struct slot_content *content) {
     struct table *table = &database->tables[slot.position];
     *table = content->table;
-    database_count_added(database, slot.index, table, table->element_count);
+    count_table(database, slot.index, table, 1);
     if (slot_expiry_is_empty(&content->expiry)) {
         return;
     }
@@ -256,10 +270,11 @@ void database_rebuild(struct database *database, uint32_t capacity) {
     }
     for (uint32_t i = 0; i < database->sparse_count; i++) {
         if (sorted_keys(database, i) > 0) {
-            copy_slot(database, sorted(database)[i], &target);
+            copy_slot(database, database_sorted(database)[i], &target);
         }
     }
     ASSERT(target.keys == database->keys);
+    ASSERT(target.buckets_bytes == database->buckets_bytes);
     ASSERT(target.volatile_keys == database->volatile_keys);
     ASSERT(target.expiring_hashes == database->expiring_hashes);
     release(database);
@@ -287,7 +302,7 @@ uint32_t database_next_slot(const struct database *database, uint32_t index) {
     }
     for (uint32_t i = sorted_seek(database, index); i < database->sparse_count; i++) {
         if (sorted_keys(database, i) > 0) {
-            return sorted(database)[i].index;
+            return database_sorted(database)[i].index;
         }
     }
     return SLOTS;
@@ -312,7 +327,7 @@ void database_mark_filled_slots(const struct database *database, struct slot_set
     }
     for (uint32_t i = 0; i < database->sparse_count; i++) {
         if (sorted_keys(database, i) > 0) {
-            slot_set_add(indexes, sorted(database)[i].index);
+            slot_set_add(indexes, database_sorted(database)[i].index);
         }
     }
 }
@@ -327,9 +342,9 @@ static uint32_t next_volatile_in_group(const struct database *database, uint32_t
         return index < end ? index : SLOTS;
     }
     for (uint32_t i = sorted_seek(database, index);
-         i < database->sparse_count && sorted(database)[i].index < end; i++) {
+         i < database->sparse_count && database_sorted(database)[i].index < end; i++) {
         if (sorted_expiry(database, i)->volatile_count > 0) {
-            return sorted(database)[i].index;
+            return database_sorted(database)[i].index;
         }
     }
     return SLOTS;
@@ -354,16 +369,18 @@ uint32_t database_slot_of_rank(const struct database *database, uint64_t rank) {
     }
     uint32_t index = group * STORE_GROUP_SLOTS;
     if (database_is_dense(database)) {
-        while (rank >= database->tables[index].element_count) {
-            rank -= database->tables[index++].element_count;
+        struct database_walk walk = {.next = index / 64};
+        for (const struct table *table;
+             rank >= (table = database_walk_next(database, &walk))->element_count;) {
+            rank -= table->element_count;
         }
-        return index;
+        return walk.index;
     }
     uint32_t number = group == 0 ? 0 : sorted_seek(database, index);
     while (rank >= sorted_keys(database, number)) {
         rank -= sorted_keys(database, number++);
     }
-    return sorted(database)[number].index;
+    return database_sorted(database)[number].index;
 }
 
 /* ---- groups ---- */
@@ -387,9 +404,9 @@ uint32_t database_next_due_slot(const struct database *database, uint32_t index,
         return SLOTS;
     }
     for (uint32_t i = sorted_seek(database, index);
-         i < database->sparse_count && sorted(database)[i].index < end; i++) {
+         i < database->sparse_count && database_sorted(database)[i].index < end; i++) {
         if (sorted_expiry(database, i)->earliest_ms <= now_ms) {
-            return sorted(database)[i].index;
+            return database_sorted(database)[i].index;
         }
     }
     return SLOTS;
@@ -409,7 +426,7 @@ void database_tighten_group(struct database *database, uint32_t index) {
         }
     } else if (database->expiries != NULL) {
         for (uint32_t i = sorted_seek(database, first);
-             i < database->sparse_count && sorted(database)[i].index < end; i++) {
+             i < database->sparse_count && database_sorted(database)[i].index < end; i++) {
             earliest_ms = earlier(earliest_ms, sorted_expiry(database, i)->earliest_ms);
         }
     }

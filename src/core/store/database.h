@@ -17,8 +17,8 @@
  *
  * Invariants
  *  1. A table keeps its address until the next database_rebuild().
- *  2. `keys`, `volatile_keys` and `expiring_hashes` are the sums over the slots. A group's key
- *     count is the sum over its slots.
+ *  2. `keys`, `volatile_keys`, `expiring_hashes` and `buckets_bytes` are the sums over the
+ *     slots. A group's key count is the sum over its slots.
  *  3. A group's bound is never later than the bounds of its slots. The database's bound is never
  *     later than any of these.
  *  4. In the dense form, a bit of `non_empty` is set exactly for the slots that have keys.
@@ -78,6 +78,7 @@ struct database {
     uint64_t keys;
     uint64_t volatile_keys;
     uint64_t expiring_hashes;
+    uint64_t buckets_bytes; /* table_buckets_bytes() */
     int64_t earliest_ms;
     uint16_t slot_count;
     /* For the sparse form; 0 in the dense form. */
@@ -97,11 +98,18 @@ void database_free(struct database *database);
 void database_rebuild(struct database *database, uint32_t capacity);
 /* Returns the database's memory, without the buckets and entries of its tables. */
 size_t database_bytes(const struct database *database);
+/* Estimates the memory of the tables' buckets in constant time, as table_bytes() does. */
+size_t database_tables_bytes(const struct database *database);
 /* Counts the slots that have keys. */
 uint32_t database_filled_slots(const struct database *database);
 
 static inline bool database_is_dense(const struct database *database) {
     return database->hashed == NULL;
+}
+
+/* Returns the sorted references of a sparse database. */
+static inline struct slot_reference *database_sorted(const struct database *database) {
+    return database->hashed + database->hash_mask + 1;
 }
 
 /* ---- one slot ---- */
@@ -165,27 +173,39 @@ static inline struct slot_expiry *database_obtain_expiry(struct database *databa
     return LIKELY(expiry != NULL) ? expiry : database_add_expiries(database, index);
 }
 
-/* Counts keys that were just added to the slot's table. */
+/* Returns by how much a table's only bucket grows with its first or second key. */
+static inline size_t database_first_bucket_growth(uint32_t keys) {
+    return keys == 1 ? TABLE_SHORT_BUCKET_BYTES
+                     : sizeof(struct table_bucket) - TABLE_SHORT_BUCKET_BYTES;
+}
+
+/* Counts a key that was just added to the slot's table. The caller counts the table's steps. */
 static inline void database_count_added(struct database *database, uint32_t index,
-                                        const struct table *table, uint32_t keys) {
-    database->keys += keys;
+                                        const struct table *table) {
+    database->keys++;
     if (LIKELY(database->groups != NULL)) {
-        database->groups->keys[index / STORE_GROUP_SLOTS] += keys;
-        if (table->element_count == keys && database_is_dense(database)) {
+        database->groups->keys[index / STORE_GROUP_SLOTS]++;
+    }
+    if (table->element_count <= 2) {
+        database->buckets_bytes += database_first_bucket_growth(table->element_count);
+        if (table->element_count == 1 && database_is_dense(database)) {
             database->groups->non_empty[index / 64] |= UINT64_C(1) << index % 64;
         }
     }
 }
 
-/* Counts keys that were just removed from the slot's table. */
+/* Counts a key that was just removed from the slot's table. The caller counts the table's steps,
+ * one of which frees the bucket of an empty table. */
 static inline void database_count_removed(struct database *database, uint32_t index,
-                                          const struct table *table, uint32_t keys) {
-    database->keys -= keys;
+                                          const struct table *table) {
+    database->keys--;
     if (LIKELY(database->groups != NULL)) {
-        database->groups->keys[index / STORE_GROUP_SLOTS] -= keys;
-        if (table->element_count == 0 && database_is_dense(database)) {
-            database->groups->non_empty[index / 64] &= ~(UINT64_C(1) << index % 64);
-        }
+        database->groups->keys[index / STORE_GROUP_SLOTS]--;
+    }
+    if (table->element_count == 1) {
+        database->buckets_bytes -= database_first_bucket_growth(2);
+    } else if (table->element_count == 0 && database_is_dense(database)) {
+        database->groups->non_empty[index / 64] &= ~(UINT64_C(1) << index % 64);
     }
 }
 
@@ -221,6 +241,38 @@ uint32_t database_next_volatile_slot(const struct database *database, uint32_t i
 /* Returns the slot of the key with this rank, if keys are counted in the order of their slots. The
  * rank must be below database->keys. */
 uint32_t database_slot_of_rank(const struct database *database, uint64_t rank);
+
+/* Visits the slots that have keys in ascending order, faster than database_next_slot() can. Start
+ * with a zeroed walk. The database must not change meanwhile. */
+struct database_walk {
+    uint32_t index; /* of the slot that was returned last */
+    uint32_t next;  /* the next word of `non_empty`, or the next sorted reference */
+    uint64_t bits;  /* the rest of the current word */
+};
+
+/* Returns the table of the walk's next slot, or NULL at the end. */
+static inline const struct table *database_walk_next(const struct database *database,
+                                                     struct database_walk *walk) {
+    if (database_is_dense(database)) {
+        while (walk->bits == 0) {
+            if (walk->next * 64 >= database->slot_count) {
+                return NULL;
+            }
+            walk->bits = database->groups->non_empty[walk->next++];
+        }
+        walk->index = (walk->next - 1) * 64 + (uint32_t)__builtin_ctzll(walk->bits);
+        walk->bits &= walk->bits - 1;
+        return &database->tables[walk->index];
+    }
+    while (walk->next < database->sparse_count) {
+        const struct slot_reference slot = database_sorted(database)[walk->next++];
+        if (database->tables[slot.position].element_count > 0) {
+            walk->index = slot.index;
+            return &database->tables[slot.position];
+        }
+    }
+    return NULL;
+}
 
 /* ---- groups, for active expiry. A database without `groups` is a single group. ---- */
 

@@ -2,6 +2,7 @@
 #ifndef TARN_STORE_SLOT_SET_H
 #define TARN_STORE_SLOT_SET_H
 
+#include "base/bytes.h"
 #include "core/store/slot.h"
 
 #include <stdbool.h>
@@ -41,30 +42,32 @@ static inline void slot_set_add_all(struct slot_set *set, const struct slot_set 
 
 static inline uint32_t slot_set_count(const struct slot_set *set) {
     uint32_t count = 0;
-    for (size_t i = 0; i < SLOT_SET_BYTES; i++) {
-        count += (uint32_t)__builtin_popcount(set->bits[i]);
+    for (size_t i = 0; i < SLOT_SET_BYTES; i += sizeof(uint64_t)) {
+        count += (uint32_t)__builtin_popcountll(bytes_load_u64(&set->bits[i]));
     }
     return count;
 }
 
-/* The first slot from `from` on that is not in the set; SLOTS when there is none. */
-static inline uint32_t slot_set_next_missing(const struct slot_set *set, uint32_t from) {
-    while (from < SLOTS && slot_set_has(set, (uint16_t)from)) {
-        from = set->bits[from / 8] == 0xff ? (from / 8 + 1) * 8 : from + 1;
-    }
-    return from;
-}
-
-/* The first slot of the set at or behind `from`, or SLOTS. */
-static inline uint32_t slot_set_next(const struct slot_set *set, uint32_t from) {
-    while (from < SLOTS) {
-        unsigned rest = (unsigned)set->bits[from / 8] >> from % 8;
+/* Returns the first slot at or after `from` whose bit differs from those of `skipped`, or SLOTS. */
+static inline uint32_t slot_set_skip(const struct slot_set *set, uint32_t from, uint64_t skipped) {
+    for (; from < SLOTS; from = (from / 64 + 1) * 64) {
+        const uint64_t word = bytes_load_u64(&set->bits[from / 64 * sizeof(word)]);
+        const uint64_t rest = (word ^ skipped) >> from % 64;
         if (rest != 0) {
-            return from + (uint32_t)__builtin_ctz(rest);
+            return from + (uint32_t)__builtin_ctzll(rest);
         }
-        from = (from / 8 + 1) * 8;
     }
     return SLOTS;
+}
+
+/* Returns the first slot at or after `from` that is not in the set, or SLOTS. */
+static inline uint32_t slot_set_next_missing(const struct slot_set *set, uint32_t from) {
+    return slot_set_skip(set, from, UINT64_MAX);
+}
+
+/* Returns the first slot of the set at or after `from`, or SLOTS. */
+static inline uint32_t slot_set_next(const struct slot_set *set, uint32_t from) {
+    return slot_set_skip(set, from, 0);
 }
 
 static inline void slot_set_remove_all(struct slot_set *set, const struct slot_set *less) {

@@ -26,6 +26,9 @@
  * avoids the cost of growing in the sparse form. No database is dense with fewer keys. */
 #define DENSE_KEYS_MIN 64
 #define DENSE_KEYS_KEPT_MIN 16
+/* Replaces DENSE_KEYS_MIN from a flush until the next trim. Otherwise a client that adds a few keys
+ * and flushes in a loop would initialize the tables of all slots in each round. */
+#define DENSE_KEYS_AFTER_FLUSH_MIN 512
 /* Additional capacity for a database whose keys come and go, so that it is rebuilt less often. */
 #define TURNOVER_SLOTS_MAX 16
 /* The fixed work of trimming a database, in slots. */
@@ -153,7 +156,10 @@ bool store_has(const struct store *store, uint32_t database, struct span key, in
 static bool should_be_dense(const struct store *store, uint32_t database_index) {
     const struct database *database = store->databases[database_index];
     const bool is_dense = database_is_dense(database);
-    if (database->keys < (is_dense ? DENSE_KEYS_KEPT_MIN : DENSE_KEYS_MIN)) {
+    const uint64_t keys_min = is_dense             ? DENSE_KEYS_KEPT_MIN
+                              : store->has_flushed ? DENSE_KEYS_AFTER_FLUSH_MIN
+                                                   : DENSE_KEYS_MIN;
+    if (database->keys < keys_min) {
         return false;
     }
     const bool is_only = store->dense_count == is_dense && database_index < store->database_count;
@@ -234,6 +240,7 @@ uint32_t store_trim_database(struct store *store, uint32_t database_index) {
 
 void store_trim_databases(struct store *store) {
     const uint32_t end = store_incoming(store, store->database_count);
+    store->has_flushed = false;
     for (uint32_t i = 0, work = 0; i < end && work < STORE_TRIM_SLOTS_MAX; i++) {
         store->trim_next = store->trim_next < end ? store->trim_next : 0;
         work += store_trim_database(store, store->trim_next++);
@@ -242,20 +249,26 @@ void store_trim_databases(struct store *store) {
 
 /* ---- entries come and go ---- */
 
-static void take_steps(struct store *store, uint16_t slot, struct table *table) {
+/* Splits or merges buckets of a slot's table after an insertion or a removal. */
+static void take_steps(struct store *store, struct database *database, uint16_t slot,
+                       struct table *table) {
     struct table_elements elements = store_elements(store);
+    database->buckets_bytes -= table_buckets_bytes(table);
     for (int i = 0; i < TABLE_STEPS_MAX && table_wants_step(table); i++) {
         cut_before_slot_step(store, slot, table);
         table_step(table, &store->heap, &elements);
         store->table_steps++;
     }
+    database->buckets_bytes += table_buckets_bytes(table);
+    /* database_count_added() and database_count_removed() rely on this. */
+    ASSERT(table->element_count > 2 || table->bucket_count <= 1);
 }
 
 struct table_cell *store_add(struct store *store, uint32_t database_index, uint16_t slot,
                              uint64_t hash, struct entry *entry) {
     struct table *table = obtain_table(store, database_index, slot);
     struct table_cell *cell = table_insert(table, &store->heap, hash, entry);
-    database_count_added(store->databases[database_index], slot - store->slot_first, table, 1);
+    database_count_added(store->databases[database_index], slot - store->slot_first, table);
     store->change_count++;
     cold_drill_note(store, database_index, slot, hash);
     if (entry_has(entry, ENTRY_FLAG_EXPIRY)) {
@@ -268,7 +281,7 @@ struct table_cell *store_add(struct store *store, uint32_t database_index, uint1
         store_note_producers(store, database_index, slot, entry);
     }
     if (UNLIKELY(table_wants_step(table))) {
-        take_steps(store, slot, table);
+        take_steps(store, store->databases[database_index], slot, table);
         struct span key = entry_key(entry);
         cell = table_find(table, hash, entry_equals_key, &key);
     }
@@ -289,9 +302,11 @@ struct entry *store_take(struct store *store, uint32_t database_index, uint16_t 
         store_expiring_changed(store, database_index, slot, -1);
     }
     table_remove(table, &store->heap, hash, cell);
-    database_count_removed(database, index, table, 1);
+    database_count_removed(database, index, table);
     store->change_count++;
-    take_steps(store, slot, table);
+    if (table_wants_step(table)) {
+        take_steps(store, database, slot, table);
+    }
     ASSERT(table->element_count > 0 || table->root == NULL); /* A burial skips empty slots. */
     return entry;
 }
@@ -417,6 +432,7 @@ uint64_t store_flush(struct store *store, uint32_t database_index) {
     }
     const uint64_t keys = database->keys;
     database_drop(store, database_index);
+    store->has_flushed = true;
     if (store->compression != NULL) {
         compression_note_flush(store);
     }

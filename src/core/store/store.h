@@ -122,6 +122,7 @@ struct store {
     struct expiry_walk walks[EXPIRY_WALKS];
     uint32_t dense_count; /* databases in the dense form: database.h */
     uint32_t trim_next;   /* the database that store_trim_databases() continues with */
+    bool has_flushed;     /* since the last store_trim_databases() */
     struct eviction_pool *eviction_pool; /* NULL until the first eviction */
     struct adaptive *adaptive;           /* NULL under other policies: adaptive/adaptive.h */
     struct rebase *rebase;               /* NULL if the policy has never been adaptive */

@@ -59,6 +59,19 @@ struct model {
     struct slot_set hidden;
 };
 
+/* Compares a walk with the search, and the database's count of bytes with those of its tables. */
+static void check_walk(const struct database *database) {
+    struct database_walk walk = {0};
+    size_t bytes = 0;
+    for (uint32_t slot = 0; (slot = database_next_slot(database, slot)) < SLOTS; slot++) {
+        ck_assert_ptr_eq(database_walk_next(database, &walk), database_table(database, slot));
+        ck_assert_uint_eq(walk.index, slot);
+        bytes += table_buckets_bytes(database_table(database, slot));
+    }
+    ck_assert_ptr_null(database_walk_next(database, &walk));
+    ck_assert_uint_eq(database->buckets_bytes, bytes);
+}
+
 /* Compares all searches in a database that put_keys() has filled with a plain count. Only the first
  * `volatile_count` keys have an expiration time. */
 static void check_searches(const struct store_fixture *fixture, uint32_t index,
@@ -98,6 +111,7 @@ static void check_searches(const struct store_fixture *fixture, uint32_t index,
             ck_assert_uint_eq(database_slot_of_rank(database, --rank), slot);
         }
     }
+    check_walk(database);
     store_hide_slots(store, &(struct slot_set){{0}});
     memory_free(model);
 }
@@ -124,6 +138,44 @@ START_TEST(searches_find_the_same_slots_in_every_form) {
 END_TEST
 
 /* ---- memory ---- */
+
+START_TEST(the_bytes_of_buckets_are_counted_while_a_slot_grows_moves_and_shrinks) {
+    enum { KEYS = 200 };
+    const uint16_t slot = slot_of_key(span_of_string("a"));
+    struct store_fixture fixture;
+    open_many(&fixture);
+    struct store *store = fixture.store;
+    for (unsigned i = 0; i < KEYS; i++) {
+        store_fixture_put(&fixture, 0, fixture_key("{a}", i).text, ENTRY_NO_EXPIRY);
+        check_walk(store->databases[0]);
+    }
+    store_swap_slot(store, 0, 1, slot);
+    ck_assert_uint_eq(database_tables_bytes(store->databases[0]), 0);
+    ck_assert_uint_eq(database_tables_bytes(store->databases[1]),
+                      table_bytes(store_table(store, 1, slot)));
+    for (unsigned i = 0; i < KEYS; i++) {
+        store_fixture_remove(&fixture, 1, span_of_string(fixture_key("{a}", i).text));
+        check_walk(store->databases[1]);
+    }
+    store_fixture_close(&fixture);
+}
+END_TEST
+
+START_TEST(a_small_database_stays_sparse_from_a_flush_until_the_next_trim) {
+    struct store_fixture fixture;
+    open_many(&fixture);
+    put_keys(&fixture, 0, 100, LATER_MS);
+    store_flush(fixture.store, 0);
+    put_keys(&fixture, 0, 400, LATER_MS);
+    check_bytes(fixture.store, 0);
+    store_trim_databases(fixture.store);
+    ck_assert(database_is_dense(fixture.store->databases[0]));
+    store_flush(fixture.store, 0);
+    put_keys(&fixture, 0, 1000, LATER_MS);
+    ck_assert(database_is_dense(fixture.store->databases[0]));
+    store_fixture_close(&fixture);
+}
+END_TEST
 
 START_TEST(the_memory_of_a_database_follows_its_keys_up_and_down) {
     struct store_fixture fixture;
@@ -356,6 +408,8 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         searches_find_the_same_slots_in_every_form,
+        the_bytes_of_buckets_are_counted_while_a_slot_grows_moves_and_shrinks,
+        a_small_database_stays_sparse_from_a_flush_until_the_next_trim,
         the_memory_of_a_database_follows_its_keys_up_and_down,
         a_database_whose_keys_come_and_go_stays_small_without_trimming,
         only_one_database_is_dense_before_its_keys_pay_for_that,
