@@ -1,5 +1,6 @@
 #include "core/commands/collection.h"
 
+#include "base/block.h"
 #include "base/glob.h"
 #include "core/commands/keyspace/keyspace_scan.h"
 
@@ -132,6 +133,8 @@ void collection_scan(struct call *call, const struct collection_reply *what) {
         .past_ms = call_past_ms(call),
     };
     if (scan_arguments(call, &scan)) {
+        struct block *shortened = glob_shorten_if_long(&scan.pattern);
         scan_reply(&scan, entry, cursor);
+        block_release(shortened);
     }
 }

@@ -1,5 +1,7 @@
 #include "base/glob.h"
 
+#include "base/block.h"
+#include "base/buffer.h"
 #include "base/random.h"
 
 #include "tests/unit/unit.h"
@@ -148,6 +150,84 @@ START_TEST(glob_of_many_stars_ends_soon) {
 }
 END_TEST
 
+/* Appends up to `count_max` random bytes of the alphabet. */
+static void append_any(struct buffer *text, struct random *random, const char *alphabet,
+                       size_t count_max) {
+    for (size_t left = random_below(random, count_max + 1); left > 0; left--) {
+        buffer_append_byte(text, alphabet[random_below(random, strlen(alphabet))]);
+    }
+}
+
+/* The definition of patterns that have only literals, marks and stars. */
+static bool matches_by_definition(const char *pattern, const char *text) {
+    if (*pattern == '*') {
+        return matches_by_definition(pattern + 1, text) ||
+               (*text != '\0' && matches_by_definition(pattern, text + 1));
+    }
+    return *pattern == '\0' || *text == '\0' ? *pattern == *text
+                                             : (*pattern == '?' || *pattern == *text) &&
+                                                   matches_by_definition(pattern + 1, text + 1);
+}
+
+START_TEST(glob_in_steps_and_at_once_follows_the_definition) {
+    struct buffer pattern = BUFFER_EMPTY;
+    struct buffer text = BUFFER_EMPTY;
+    struct random random;
+    random_seed(&random, 12);
+    for (int round = 0; round < 30000; round++) {
+        pattern.length = text.length = 0;
+        append_any(&pattern, &random, "ab*?", 7);
+        buffer_append_byte(&text, "ab"[round % 2]);
+        append_any(&text, &random, "abc", 8);
+        *buffer_reserve(&pattern, 1) = *buffer_reserve(&text, 1) = '\0';
+        struct glob_progress progress = {0};
+        enum glob_result result = GLOB_UNDECIDED;
+        while (result == GLOB_UNDECIDED) {
+            int64_t work = 1 + round % 3;
+            result = glob_match_step(buffer_span(&pattern), buffer_span(&text), &progress, &work);
+        }
+        const bool expected = matches_by_definition(pattern.bytes, text.bytes);
+        ck_assert_msg((result == GLOB_MATCH) == expected &&
+                          glob_match(buffer_span(&pattern), buffer_span(&text)) == expected,
+                      "pattern %s, text %s", pattern.bytes, text.bytes);
+    }
+    buffer_free(&pattern);
+    buffer_free(&text);
+}
+END_TEST
+
+START_TEST(glob_shortened_matches_the_same_texts_and_has_short_classes) {
+    static const char *const alphabets[] = {"bd", "b-d^", "a\\-\x80", "^-\xff*", "[\x7f?-"};
+    struct buffer pattern = BUFFER_EMPTY;
+    struct random random;
+    random_seed(&random, 13);
+    for (int round = 0; round < 400; round++) {
+        buffer_clear(&pattern);
+        append_any(&pattern, &random, "**\\", 4);
+        buffer_append_byte(&pattern, '[');
+        append_any(&pattern, &random, alphabets[(size_t)round % UNIT_COUNT(alphabets)], 2000);
+        append_any(&pattern, &random, "]]]*-\\", 4);
+        struct block *shortened = glob_shorten(buffer_span(&pattern));
+        if (pattern.bytes[0] == '[') {
+            ck_assert_uint_lt(shortened->length, 530);
+        }
+        for (int i = 0; i < 512; i++) {
+            const char bytes[] = {(char)i, ']'};
+            const struct span text = span_of(bytes, i < 256 ? 1 : 2);
+            if (glob_match(block_span(shortened), text) !=
+                glob_match(buffer_span(&pattern), text)) {
+                ck_abort_msg("round %d, text %d", round, i);
+            }
+        }
+        block_release(shortened);
+    }
+    struct block *stars = glob_shorten(span_of_string("***a\\***[**]"));
+    ck_assert(span_equal(block_span(stars), span_of_string("*a\\**[**]")));
+    block_release(stars);
+    buffer_free(&pattern);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         glob_matches_literals_marks_stars_and_classes,
@@ -156,6 +236,8 @@ int main(void) {
         glob_takes_zero_bytes_as_any_other,
         glob_reads_nothing_behind_the_pattern_or_the_text,
         glob_of_many_stars_ends_soon,
+        glob_in_steps_and_at_once_follows_the_definition,
+        glob_shortened_matches_the_same_texts_and_has_short_classes,
     };
     return unit_run(unit_suite("glob", tests, UNIT_COUNT(tests)));
 }

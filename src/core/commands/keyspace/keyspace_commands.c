@@ -1,5 +1,6 @@
 #include "core/commands/keyspace/keyspace_commands.h"
 
+#include "base/block.h"
 #include "base/glob.h"
 #include "base/memory.h"
 #include "core/commands/keyspace/keys.h"
@@ -15,53 +16,78 @@ struct listing {
     struct call *call;
     struct span pattern;
     bool takes_any;
+    int64_t work;      /* that matching may still do */
+    bool is_undecided; /* the work did not suffice for a key */
+    uint64_t count;
 };
 
+/* Adds the key of an entry to the reply if it matches. */
 static void list_key(void *element, void *context) {
-    const struct listing *listing = context;
+    struct listing *listing = context;
     struct call *call = listing->call;
-    struct span key = entry_key(element);
-    if (reply_is_full(call->reply)) {
-        return;
-    }
-    if ((listing->takes_any || glob_match(listing->pattern, key)) &&
-        !keys_is_expired(call, element)) {
+    const struct span key = entry_key(element);
+    const enum glob_result result =
+        listing->takes_any
+            ? GLOB_MATCH
+            : glob_match_step(listing->pattern, key, &(struct glob_progress){0}, &listing->work);
+    listing->is_undecided |= result == GLOB_UNDECIDED;
+    if (result == GLOB_MATCH && !keys_is_expired(call, element) && !reply_is_full(call->reply)) {
         reply_bulk(call->reply, key);
-        call->gather->count++;
+        listing->count++;
     }
 }
 
-/* Lists the matching keys of one store. A large database is left to a long read, unless the
- * pattern is too large to copy for each store. */
+/* Lists the matching keys in the visible slots of one store. */
+static void list_store(struct listing *listing, const struct store *store) {
+    const struct call *call = listing->call;
+    const struct database *database = store->databases[call->database];
+    struct database_walk walk = {0};
+    const struct table *table;
+    while (database != NULL && !listing->is_undecided && !call->reply->is_cut &&
+           (table = database_walk_next(database, &walk)) != NULL) {
+        if (!store_hides(store, call->database, store->slot_first + walk.index)) {
+            for (uint32_t i = 0; i < table->bucket_count; i++) {
+                table_visit_bucket(table, i, list_key, listing);
+            }
+        }
+    }
+}
+
+/* Replies with the matching keys of all stores. Returns false, and leaves no reply, if matching
+ * needs more than this work. */
+static bool list_keys(struct call *call, int64_t work) {
+    const struct keyspace *keyspace = call->environment->keyspace;
+    const struct reply_mark mark = reply_mark_here(call->reply);
+    struct listing listing = {.call = call,
+                              .pattern = call->args[1],
+                              .takes_any = glob_is_any(call->args[1]),
+                              .work = work};
+    struct block *shortened = glob_shorten_if_long(&listing.pattern);
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        list_store(&listing, keyspace->stores[i]);
+    }
+    block_release(shortened);
+    if (listing.is_undecided) {
+        reply_rewind(call->reply, mark);
+        return false;
+    }
+    reply_array_at(call->reply, mark, listing.count);
+    return true;
+}
+
+/* KEYS. A large database or a costly pattern is left to a long read. All stores are locked, so the
+ * gather's first run does the whole work. */
 static void keys(struct call *call) {
-    const struct call_environment *environment = call->environment;
-    if (environment->read_limits != NULL && call->args[1].length < BLOCK_BYTES_MIN &&
-        keyspace_keys(environment->keyspace, call->database) >
-            environment->read_limits->at_once.elements) {
-        keys_reply_later(call);
+    const struct read_limits *limits = call->environment->read_limits;
+    if (!gather_is_first(call->gather)) {
         return;
     }
-    struct gather *gather = call->gather;
-    const struct store *store = call->environment->keyspace->stores[gather->store_index];
-    struct listing listing = {
-        .call = call,
-        .pattern = call->args[1],
-        .takes_any = glob_is_any(call->args[1]),
-    };
-    if (gather_is_first(gather)) {
-        gather->mark = reply_mark_here(call->reply);
-    }
-    for (uint32_t slot = store_next_visible_slot(store, call->database, 0);
-         slot < SLOTS && !reply_is_full(call->reply);
-         slot = store_next_visible_slot(store, call->database, slot + 1)) {
-        const struct table *table = store_table(store, call->database, (uint16_t)slot);
-        uint64_t position = 0;
-        do {
-            position = table_scan(table, position, list_key, &listing);
-        } while (position != 0);
-    }
-    if (gather_is_last(gather)) {
-        reply_array_at(call->reply, gather->mark, gather->count);
+    if (limits == NULL) {
+        list_keys(call, INT64_MAX);
+    } else if (keyspace_keys(call->environment->keyspace, call->database) >
+                   limits->at_once.elements ||
+               !list_keys(call, (int64_t)limits->at_once.elements * KEYS_WORK_PER_ELEMENT)) {
+        keys_reply_later(call);
     }
 }
 

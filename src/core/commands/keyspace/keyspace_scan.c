@@ -1,5 +1,6 @@
 #include "core/commands/keyspace/keyspace_scan.h"
 
+#include "base/block.h"
 #include "base/glob.h"
 #include "base/hash/sha256.h"
 #include "base/memory.h"
@@ -169,12 +170,10 @@ static void walk_on(struct walk *walk, const struct call *call, uint64_t count) 
     }
 }
 
-/* To ask for an entry's type is to look it up, as in Redis: a hit, or a miss if it has expired. */
+/* Returns whether an entry is alive and has the requested type. As in Redis, asking for the type
+ * counts as a hit, or as a miss if the entry has expired. */
 static bool scan_takes(struct call *call, const struct scan_options *options,
                        const struct entry *entry) {
-    if (!glob_is_any(options->pattern) && !glob_match(options->pattern, entry_key(entry))) {
-        return false;
-    }
     bool has_type = options->type.bytes != NULL;
     bool is_expired = keys_is_expired(call, entry);
     call->environment->hits += has_type && !is_expired;
@@ -190,13 +189,19 @@ static bool scan_takes(struct call *call, const struct scan_options *options,
 static void reply_entries(struct call *call, const struct scan_options *options,
                           struct walk *walk) {
     struct reply_mark mark = reply_mark_here(call->reply);
+    const bool takes_any = glob_is_any(options->pattern);
+    struct span pattern = options->pattern;
+    struct block *shortened = glob_shorten_if_long(&pattern);
     size_t taken = 0;
     for (size_t i = 0; i < walk->count; i++) {
-        if (scan_takes(call, options, walk->entries[i])) {
-            reply_bulk(call->reply, entry_key(walk->entries[i]));
+        const struct span key = entry_key(walk->entries[i]);
+        if ((takes_any || glob_match(pattern, key)) &&
+            scan_takes(call, options, walk->entries[i])) {
+            reply_bulk(call->reply, key);
             taken++;
         }
     }
+    block_release(shortened);
     reply_array_at(call->reply, mark, taken);
     memory_free(walk->entries);
 }

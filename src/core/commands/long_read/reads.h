@@ -37,8 +37,11 @@ struct entries_range {
 uint64_t entries_reply(struct call *call, const struct stream_value *stream,
                        struct entries_range range, struct read_budget *budget);
 
-/* Leaves the keys of the gather's current store that match the first argument to a long read, which
- * also writes the header. */
+/* Matching so many bytes of a pattern (base/glob.h) counts as one element of a budget. */
+#define KEYS_WORK_PER_ELEMENT 64
+
+/* Leaves the keys of all stores that match the first argument to a long read, which also writes the
+ * header. Replies with an error if there is no memory for the pattern. */
 void keys_reply_later(struct call *call);
 
 #endif

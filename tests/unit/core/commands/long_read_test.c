@@ -97,6 +97,7 @@ static const struct {
     {"XREAD MAXCOUNT 150 STREAMS {b}x", "x 0 0", 0},
     {"XREAD MAXSIZE 3000 STREAMS", "x 0", 0},
     {"KEYS", "*1*", 2},
+    {"KEYS *[0123456789012345678901234567890123456789012345678901234567890123]?", NULL, 2},
     {"KEYS *", NULL, 2},
     {"KEYS *", NULL, 2},
 };
@@ -552,9 +553,94 @@ START_TEST(a_write_does_not_wait_for_a_whole_read_of_deleted_data) {
 }
 END_TEST
 
+/* Runs a command whose second argument is long, and returns its long read, if any. */
+static struct long_read *run_long(const char *name, const struct buffer *argument) {
+    const struct span args[] = {span_of_string(name), buffer_span(argument), span_of_string("v")};
+    harness->environment.read_limits = &limits;
+    call_harness_run(harness, args, strcmp(name, "SET") == 0 ? 3 : 2);
+    struct long_read *read = harness->environment.long_read;
+    harness->environment.long_read = NULL;
+    harness->environment.read_limits = NULL;
+    return read;
+}
+
+/* Sets the text to `before`, so many copies of `middle`, and `after`. */
+static void compose(struct buffer *text, const char *before, size_t count, const char *middle,
+                    const char *after) {
+    buffer_clear(text);
+    buffer_append_string(text, before);
+    for (size_t i = 0; i < count; i++) {
+        buffer_append_string(text, middle);
+    }
+    buffer_append_string(text, after);
+}
+
+/* Completes a read that must find one key, and returns the number of its steps. */
+static unsigned finish_with_key(struct long_read *read, const struct buffer *key) {
+    struct pending_read pending = {.read = read, .protocol = 2, .line = "KEYS"};
+    unsigned steps = 0;
+    for (uint32_t i = 0; i < harness->keyspace->store_count; i++) {
+        for (; open_reads_exist(harness->keyspace->stores[i]); steps++) {
+            open_reads_step(harness->keyspace->stores[i]);
+        }
+    }
+    buffer_format(&pending.expected, "*1\r\n$%zu\r\n%.*s\r\n", key->length, (int)key->length,
+                  key->bytes);
+    compare(&pending);
+    buffer_free(&pending.expected);
+    long_read_release(read);
+    return steps;
+}
+
+/* The match takes a million comparisons, and a step may make 6,400. In the second run, a writer
+ * meets the key first. */
+START_TEST(a_costly_match_of_one_key_is_split_into_steps) {
+    struct buffer key = BUFFER_EMPTY;
+    struct buffer pattern = BUFFER_EMPTY;
+    seed = 2;
+    open_world();
+    limits.at_once.elements = limits.step.elements = 100;
+    compose(&key, "", 2000, "a", "c");
+    run_long("SET", &key);
+    compose(&key, "", 2000, "a", "b");
+    run_long("SET", &key);
+    compose(&pattern, "*", 500, "a?", "b*");
+    for (int is_deleted = 0; is_deleted < 2; is_deleted++) {
+        struct long_read *read = run_long("KEYS", &pattern);
+        ck_assert_ptr_nonnull(read);
+        if (is_deleted) {
+            run_long("DEL", &key);
+        }
+        ck_assert_uint_ge(finish_with_key(read, &key), 2 * 1000000 / 6400);
+    }
+    buffer_free(&key);
+    buffer_free(&pattern);
+    close_world();
+}
+END_TEST
+
+START_TEST(a_long_class_costs_as_little_as_a_short_one) {
+    struct buffer key = BUFFER_EMPTY;
+    struct buffer pattern = BUFFER_EMPTY;
+    seed = 2;
+    open_world();
+    limits.at_once.elements = 1;
+    limits.step.elements = 100;
+    compose(&key, "", 300, "a", "b");
+    run_long("SET", &key);
+    compose(&pattern, "*[", 200000, "b", "]");
+    ck_assert_uint_le(finish_with_key(run_long("KEYS", &pattern), &key),
+                      harness->keyspace->store_count);
+    buffer_free(&key);
+    buffer_free(&pattern);
+    close_world();
+}
+END_TEST
+
 int main(void) {
-    const TTest *tests[] = {a_read_in_steps_equals_an_immediate_one,
-                            the_replies_of_many_reads_do_not_grow_together,
-                            a_write_does_not_wait_for_a_whole_read_of_deleted_data};
+    const TTest *tests[] = {
+        a_read_in_steps_equals_an_immediate_one, the_replies_of_many_reads_do_not_grow_together,
+        a_write_does_not_wait_for_a_whole_read_of_deleted_data,
+        a_costly_match_of_one_key_is_split_into_steps, a_long_class_costs_as_little_as_a_short_one};
     return unit_run(unit_suite("long_read", tests, UNIT_COUNT(tests)));
 }
