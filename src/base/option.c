@@ -17,8 +17,14 @@ union value {
 
 _Static_assert(sizeof(enum option_type) == sizeof(int), "an enum's field is written as an int");
 
+/* As span_is(), but most texts are ruled out without measuring their length. */
+static bool is_name(struct span name, const char *text) {
+    return name.length != 0 && ((name.bytes[0] ^ text[0]) & ~('a' ^ 'A')) == 0 &&
+           span_is(name, text);
+}
+
 bool option_is_named(const struct option *row, struct span name) {
-    return span_is(name, row->name) || (row->alias != NULL && span_is(name, row->alias));
+    return is_name(name, row->name) || (row->alias != NULL && is_name(name, row->alias));
 }
 
 size_t option_place_bytes(const struct option *row) {

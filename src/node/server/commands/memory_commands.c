@@ -7,6 +7,7 @@
 #include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/slots/compacting.h"
+#include "node/worker/slots/measuring.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -223,10 +224,16 @@ static bool purge_is_there(const struct connection *connection, const struct blo
     return compacting_has_completed(connection->home->node, blocked->number);
 }
 
+/* Releases the allocator's free pages, so that the next INFO shows the result, and replies. */
+static void purge(struct node *node, struct reply *reply) {
+    memory_purge();
+    node_measure_memory(node);
+    reply_ok(reply);
+}
+
 static void purge_answer(struct connection *connection, const struct blocked *blocked) {
     (void)blocked;
-    memory_purge();
-    reply_ok(&connection->reply);
+    purge(connection->home->node, &connection->reply);
 }
 
 static const struct blocking_kind purge_kind = {
@@ -239,8 +246,7 @@ static void purge_command(struct session *session) {
     if (blocking_is_possible(session)) {
         session->blocked = blocking_new(&purge_kind, request);
     } else {
-        memory_purge();
-        reply_ok(session->reply);
+        purge(session_node(session), session->reply);
     }
 }
 

@@ -9,6 +9,9 @@
 #include "node/replication/replication_info.h"
 #include "node/worker/session/modules.h"
 
+/* The default sections fit a buffer of this size. */
+#define USUAL_BYTES ((size_t)12 * 1024)
+
 enum section_use {
     DEFAULT = 1 << 0,  /* INFO without arguments has it */
     SURVEYED = 1 << 1, /* a survey has it, so it must not need a stop */
@@ -39,8 +42,8 @@ static const struct section sections[] = {
     {"persistence", "Persistence", NULL, info_persistence, 0, DEFAULT | SURVEYED},
     {"cold", "Cold", info_cold, NULL, 0, DEFAULT | SURVEYED},
     {"threads", "Threads", info_threads, NULL, 0, 0},
-    {"stats", "Stats", NULL, info_stats, TALLY_TOPICS | TALLY_TRACKING | TALLY_SCRIPTS,
-     DEFAULT | SURVEYED},
+    {"stats", "Stats", NULL, info_stats,
+     TALLY_TOPICS | TALLY_TRACKING | TALLY_SCRIPTS | TALLY_DURATION, DEFAULT | SURVEYED},
     {"replication", "Replication", info_replication, NULL, 0, DEFAULT | SURVEYED},
     {"cpu", "CPU", info_cpu, NULL, 0, DEFAULT | SURVEYED},
     {"hotkeys", "Hotkeys", info_hot_keys, NULL, 0, DEFAULT},
@@ -165,6 +168,7 @@ static void append_sentinel_sections(struct buffer *info, const struct session *
 /* INFO [section ...]. */
 static void info_command(struct session *session) {
     struct buffer text = BUFFER_EMPTY;
+    buffer_reserve(&text, USUAL_BYTES);
     if (session->connection->face == FACE_SENTINEL) {
         append_sentinel_sections(&text, session);
         reply_bulk(session->reply, buffer_span(&text)); /* Also in RESP3, as redis-sentinel does. */

@@ -120,18 +120,12 @@ void info_clients_with(struct buffer *info, struct server *server, const struct 
     info_unsigned(info, "tarn_sentinel_clients", sentinel_clients);
 }
 
-static void policy_found(void *context, struct span name, struct span value) {
-    (void)name;
-    buffer_append_span(context, value);
-    buffer_append_byte(context, '\0');
-}
-
+/* Appends the field maxmemory_policy. */
 static void append_policy(struct buffer *info, const struct server *server) {
-    struct span name = span_of_string("maxmemory-policy");
-    struct buffer policy = BUFFER_EMPTY;
-    config_get(server->config, &name, 1, policy_found, &policy);
-    info_text(info, "maxmemory_policy", policy.bytes);
-    buffer_free(&policy);
+    buffer_append_string(info, "maxmemory_policy:");
+    option_format(config_row(server->config, span_of_string("maxmemory-policy")),
+                  &server->options->store.maxmemory_policy, info);
+    buffer_append(info, "\r\n", 2);
 }
 
 void info_memory(struct buffer *info, struct server *server, const struct tally *tally) {
@@ -143,6 +137,7 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     cluster_figures_read(server->seat, &cluster);
     memory_figures_of(server, tally, &memory);
     const struct memory_totals *allocator = &memory.allocator;
+    const uint64_t system = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
     info_unsigned(info, "used_memory", memory.used);
     info_size(info, "used_memory_human", memory.used);
     info_unsigned(info, "used_memory_rss", memory.resident);
@@ -160,8 +155,8 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_unsigned(info, "allocator_active", memory.allocator.active);
     info_unsigned(info, "allocator_resident", memory.allocator.resident);
     info_unsigned(info, "allocator_muzzy", memory.allocator.muzzy);
-    info_unsigned(info, "total_system_memory", memory.system);
-    info_size(info, "total_system_memory_human", memory.system);
+    info_unsigned(info, "total_system_memory", system);
+    info_size(info, "total_system_memory_human", system);
     info_unsigned(info, "used_memory_lua", memory.scripts.machine_bytes);
     info_unsigned(info, "used_memory_vm_eval", memory.scripts.machine_bytes);
     info_size(info, "used_memory_lua_human", memory.scripts.machine_bytes);

@@ -4,21 +4,12 @@
 #include "node/server/info/tally.h"
 #include "node/server/server.h"
 #include "node/snapshot/replication.h"
+#include "node/worker/slots/measuring.h"
 #include "node/worker/state/worker.h"
 
-#include <unistd.h>
-
-uint64_t memory_figures_headers(const struct store *store, uint32_t database) {
-    return store->databases[database] == NULL ? 0 : database_bytes(store->databases[database]);
-}
-
 uint64_t memory_figures_tables(const struct store *store, uint32_t database) {
-    uint64_t bytes = memory_figures_headers(store, database);
-    for (uint32_t slot = store_next_slot(store, database, store->slot_first); slot < SLOTS;
-         slot = store_next_slot(store, database, slot + 1)) {
-        bytes += table_bytes(store_table(store, database, (uint16_t)slot));
-    }
-    return bytes;
+    const struct database *found = store->databases[database];
+    return found == NULL ? 0 : database_bytes(found) + database_tables_bytes(found);
 }
 
 static void read_replication(struct server *server, struct memory_figures *figures) {
@@ -39,12 +30,14 @@ void memory_figures_of(struct server *server, const struct tally *tally,
     const uint64_t used = node_used_memory(node);
     const uint64_t counted = node_counted_memory(node);
     const uint64_t peak = tally->samples.memory_peak_bytes;
+    const struct memory_reading reading = node_memory_reading(&server->node);
     *figures = (struct memory_figures){
+        .allocator = reading.allocator,
         .used = used,
         .own = used > counted ? used - counted : 0,
         .peak = used > peak ? used : peak,
         .log = node_log_memory(node),
-        .resident = memory_resident_bytes(),
+        .resident = reading.resident_bytes,
         .startup = server->memory_at_start_bytes,
         .clients = tally->sums.clients_bytes,
         .input_max = tally->input_max,
@@ -52,9 +45,7 @@ void memory_figures_of(struct server *server, const struct tally *tally,
         .scripts = tally->scripts,
         .tables = tally->sums.table_bytes,
         .keys = tally->sums.keys,
-        .system = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE),
     };
-    memory_totals_read(&figures->allocator);
     /* The free space of the heaps' slabs is fragmentation, although the slabs are allocated. */
     const uint64_t slab_waste = node_heap_held_bytes(node) - node_heap_bytes(node);
     figures->allocator.allocated -= slab_waste < figures->allocator.allocated ? slab_waste : 0;

@@ -29,22 +29,18 @@ struct memory_figures {
     uint64_t overhead; /* startup, clients, replication, scripts and tables */
     uint64_t dataset;  /* used without overhead */
     uint64_t keys;
-    uint64_t system;      /* of the machine */
     double dataset_share; /* of used without startup, in percent */
 };
 
 /* From a tally with TALLY_MEMORY and TALLY_CONNECTIONS. On any worker. */
 void memory_figures_of(struct server *server, const struct tally *tally,
                        struct memory_figures *figures);
-/* The same with a new tally, which costs a walk over all connections and over the tables of all
- * slots that hold keys. Under a stop. */
+/* The same with a new tally, which costs a walk over all connections. Under a stop. */
 void memory_figures_read(struct server *server, struct memory_figures *figures);
 
 struct store;
-/* Bytes of one database's buckets and headers in this store. */
+/* Estimates the bytes of one database's buckets and headers in this store, in constant time. */
 uint64_t memory_figures_tables(const struct store *store, uint32_t database);
-/* Of the headers alone. */
-uint64_t memory_figures_headers(const struct store *store, uint32_t database);
 
 /* b to a's ratio, 0 when a is. */
 static inline double memory_figures_ratio(uint64_t b, uint64_t a) {

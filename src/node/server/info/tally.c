@@ -16,8 +16,8 @@
 
 /* Of one database, in all stores together. */
 #define KEYS_SAMPLED_FOR_TTL 32
-/* Sampling a key takes about as long as looking at so many tables. */
-#define TABLES_PER_SAMPLE 8
+/* In a large database, so many of them come from one slot, because finding a slot is slow. */
+#define KEYS_SAMPLED_PER_SLOT 4
 
 static uint64_t larger(uint64_t a, uint64_t b) {
     return a > b ? a : b;
@@ -97,6 +97,13 @@ static void add_commands(struct tally *tally, const struct executor *executor) {
     add_waits(tally, executor->waits);
 }
 
+/* Adds the time that a worker's commands have taken. */
+static void add_duration(struct tally *tally, const struct executor *executor) {
+    for (size_t i = 0; i < executor->statistics_count; i++) {
+        tally->sums.command_duration_us += tally_command_duration_us(&executor->statistics[i]);
+    }
+}
+
 /* Adds a worker's errors, except rows that only hold a correction. */
 static void add_errors(struct tally *tally, const struct executor *executor) {
     for (uint32_t i = 0; i < executor->errors_count; i++) {
@@ -163,9 +170,6 @@ static void add_counters(struct tally *tally, const struct worker *worker) {
     sums->ticks += worker->tick.count;
     sums->busy_us += worker->tick.busy_ns / 1000;
     sums->expire_us += worker->tick.expire_us;
-    for (size_t i = 0; i < executor->statistics_count; i++) {
-        sums->command_duration_us += tally_command_duration_us(&executor->statistics[i]);
-    }
     add_store(tally, worker_store(worker));
     if (worker->index == 0) {
         sums->link_read_bytes = atomic_load(&worker->node->counters.link_read_bytes);
@@ -182,6 +186,32 @@ static void add_connection(struct tally *tally, const struct connection *connect
     tally->sums.watching_clients += client_info_watched_keys(connection) > 0;
     tally->input_max = larger(tally->input_max, connection->input.capacity);
     tally->output_max = larger(tally->output_max, connection_output_bytes(connection));
+}
+
+/* Adds the remaining lifetimes of random keys to the row. The cache misses overlap. */
+static void sample_ttls(struct tally_database *row, struct worker *worker, uint32_t samples) {
+    const struct store *store = worker_store(worker);
+    const uint32_t per_slot = row->keys > store->slot_count ? KEYS_SAMPLED_PER_SLOT : 1;
+    const struct table *tables[KEYS_SAMPLED_FOR_TTL];
+    const struct entry *entries[KEYS_SAMPLED_FOR_TTL];
+    for (uint32_t i = 0; i < samples; i++) {
+        uint16_t slot;
+        tables[i] = i % per_slot != 0
+                        ? tables[i - 1]
+                        : store_random_table(store, row->number, &worker->random, &slot);
+        __builtin_prefetch(tables[i]->root);
+    }
+    for (uint32_t i = 0; i < samples; i++) {
+        entries[i] = table_random(tables[i], &worker->random);
+        __builtin_prefetch(entries[i]);
+    }
+    for (uint32_t i = 0; i < samples; i++) {
+        const int64_t expiry = entry_expiry(entries[i]);
+        if (expiry > store->now_ms) {
+            row->sampled_ttl_ms += expiry - store->now_ms;
+            row->sampled_keys++;
+        }
+    }
 }
 
 /* Adds a row for the database, if the worker's store has keys of it. A move's copy of a whole
@@ -201,28 +231,23 @@ static uint32_t add_database(struct tally *tally, struct worker *worker, uint32_
     row.expiring_hashes = store->databases[number]->expiring_hashes;
     const uint32_t stores = worker->node->worker_count;
     const uint32_t samples = row.volatile_keys == 0 ? 0 : (KEYS_SAMPLED_FOR_TTL - 1) / stores + 1;
-    for (uint32_t i = 0; i < samples; i++) {
-        uint16_t slot = 0;
-        const struct entry *entry = store_random(store, number, &worker->random, &slot);
-        const int64_t expiry = entry == NULL ? ENTRY_NO_EXPIRY : entry_expiry(entry);
-        if (expiry > store->now_ms) {
-            row.sampled_ttl_ms += expiry - store->now_ms;
-            row.sampled_keys++;
-        }
-    }
+    sample_ttls(&row, worker, samples);
     buffer_append(&tally->databases, &row, sizeof(row));
     return samples;
 }
 
 /* ---- under a stop ---- */
 
-/* Comes first, so that the tally's own allocations are not in the figure. */
+/* Brings the memory metrics up to date. Comes first, so that they exclude the tally's own memory. */
 static void measure_memory(struct server *server) {
     struct node *node = &server->node;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         worker_publish_heap(node->workers[i]);
+        if (locks_is_own_thread(node->workers[i])) {
+            worker_publish_memory(node->workers[i]); /* Earlier commands of this tick count. */
+        }
     }
-    node_measure_memory(node);
+    node_measure_memory_if_stale(node);
     figures_note_memory(server->samples, node_used_memory(node));
 }
 
@@ -230,6 +255,9 @@ static void take_worker(struct tally *tally, struct worker *worker, unsigned par
     add_counters(tally, worker);
     if ((parts & TALLY_COMMANDS) != 0) {
         add_commands(tally, &worker->executor);
+    }
+    if ((parts & TALLY_DURATION) != 0) {
+        add_duration(tally, &worker->executor);
     }
     if ((parts & TALLY_ERRORS) != 0) {
         add_errors(tally, &worker->executor);
@@ -323,26 +351,18 @@ static bool step_connections(struct tally *tally, struct worker *worker,
     return false;
 }
 
-/* True: some tables are left. */
+/* Adds the next databases of the worker's store. Returns true if some are left. */
 static bool step_databases(struct tally *tally, struct worker *worker,
                            struct tally_cursor *cursor) {
     const struct store *store = worker_store(worker);
     for (uint32_t work = 0; cursor->database < worker->node->keyspace->database_count; work++) {
-        if (work >= TALLY_STEP_TABLES_MAX) {
+        if (work >= TALLY_STEP_DATABASES_MAX) {
             return true;
         }
-        const uint32_t slot = store_next_slot(store, cursor->database, cursor->slot);
-        if (slot < SLOTS) {
-            tally->sums.table_bytes +=
-                table_bytes(store_table(store, cursor->database, (uint16_t)slot));
-            cursor->slot = slot + 1;
-            continue;
-        }
         tally->sums.keys += store_keys(store, cursor->database);
-        tally->sums.table_bytes += memory_figures_headers(store, cursor->database);
-        work += TABLES_PER_SAMPLE * add_database(tally, worker, cursor->database, 0);
+        tally->sums.table_bytes += memory_figures_tables(store, cursor->database);
+        work += add_database(tally, worker, cursor->database, 0);
         cursor->database++;
-        cursor->slot = 0;
     }
     return false;
 }
@@ -375,6 +395,7 @@ bool tally_step(struct tally *tally, struct worker *worker, struct tally_cursor 
         return true;
     }
     add_counters(tally, worker);
+    add_duration(tally, &worker->executor);
     add_commands(tally, &worker->executor);
     add_errors(tally, &worker->executor);
     forward_tally_add(&tally->forwarding, worker);

@@ -18,8 +18,8 @@
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/state/trackers.h"
 
-/* Tables of slots and connections that one step looks at. */
-#define TALLY_STEP_TABLES_MAX 2048
+/* The limits of one step. A sampled key counts like a database. */
+#define TALLY_STEP_DATABASES_MAX 256
 #define TALLY_STEP_CONNECTIONS_MAX 128
 #define TALLY_STEP_SLOTS_MAX 512
 /* The slots of a cluster are added up in groups: one bar of the page's picture each. */
@@ -31,13 +31,14 @@ enum tally_part {
     TALLY_COMMANDS = 1 << 0,    /* commands and waits */
     TALLY_CONNECTIONS = 1 << 1, /* clients_bytes to watching_clients, input_max, output_max */
     TALLY_DATABASES = 1 << 2,
-    TALLY_MEMORY = 1 << 3, /* table_bytes, keys and scripts; memory is measured anew */
+    TALLY_MEMORY = 1 << 3, /* table_bytes, keys and scripts; memory is measured if that is due */
     TALLY_ERRORS = 1 << 4,
     TALLY_TOPICS = 1 << 5,
     TALLY_TRACKING = 1 << 6,
     TALLY_SCRIPTS = 1 << 7, /* evicted_scripts */
     TALLY_FORWARDING = 1 << 8,
-    TALLY_VISIBLE = 1 << 9, /* databases leave out the keys that a move is bringing or has left */
+    TALLY_VISIBLE = 1 << 9,   /* databases leave out the keys that a move is bringing or has left */
+    TALLY_DURATION = 1 << 10, /* command_duration_us */
 };
 
 /* Only uint64_t, so that tally_merge() can add them as an array. */
@@ -139,7 +140,6 @@ struct tally_cursor {
     uint32_t connections;
     uint64_t next_id; /* of the connection with which the next step begins */
     uint32_t database;
-    uint32_t slot;
     uint32_t grouped_slots;
 };
 /* One bounded step of tallying a worker and its store. On that worker, which has locked the store.

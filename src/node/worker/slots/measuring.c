@@ -5,6 +5,11 @@
 #include "node/worker/connection/transit.h"
 #include "node/worker/slots/compacting.h"
 
+#include <stdlib.h>
+
+/* A report may miss the allocations of other threads than the workers for this long. */
+#define REPORT_AGE_US_MAX 20000
+
 /* Memory that workers allocate and that is not data: for images, for the log, for reads of cold
  * values, and for the key samples of eviction. The server's other threads have an arena of their
  * own, which memory_totals_read() tells apart.
@@ -59,6 +64,8 @@ static void measure_memory(struct node *node) {
     atomic_store_explicit(&node->counters.memory_transit_bytes, measured - counted,
                           memory_order_relaxed);
     compacting_note_totals(node, &totals);
+    node->memory_reading = (struct memory_reading){.allocator = totals};
+    atomic_store_explicit(&node->counters.memory_measured_held, held, memory_order_relaxed);
     /* Last, since these two make others believe the figures. */
     atomic_store_explicit(&node->counters.memory_measured_thread, thread, memory_order_release);
     atomic_store_explicit(&node->counters.memory_measured_us, begin_us, memory_order_release);
@@ -72,4 +79,27 @@ void node_measure_memory(struct node *node) {
         measure_memory(node);
     }
     mutex_unlock(&node->memory_mutex);
+}
+
+bool node_memory_has_changed(const struct node *node) {
+    const uint64_t held = atomic_load(&node->counters.memory_measured_held);
+    return llabs(node_unmeasured_bytes(node)) >= NODE_MEMORY_FREED_BYTES ||
+           llabs((int64_t)(node_heap_held_bytes(node) - held)) >= NODE_MEMORY_FREED_BYTES;
+}
+
+void node_measure_memory_if_stale(struct node *node) {
+    const int64_t age_us = clock_monotonic_us() - atomic_load(&node->counters.memory_measured_us);
+    if (age_us >= REPORT_AGE_US_MAX || node_memory_has_changed(node)) {
+        node_measure_memory(node);
+    }
+}
+
+struct memory_reading node_memory_reading(struct node *node) {
+    mutex_lock(&node->memory_mutex);
+    if (node->memory_reading.resident_bytes == 0) {
+        node->memory_reading.resident_bytes = memory_resident_bytes();
+    }
+    const struct memory_reading reading = node->memory_reading;
+    mutex_unlock(&node->memory_mutex);
+    return reading;
 }

@@ -17,6 +17,7 @@
 #include "base/assertion.h"
 #include "base/io/background.h"
 #include "base/io/mutex.h"
+#include "base/memory.h"
 #include "core/access/permit.h"
 #include "core/access/users.h"
 #include "core/commands/command.h"
@@ -246,6 +247,10 @@ struct node_counters {
     atomic_uint_least64_t memory_transit_bytes;  /* and what transit.h has exempted */
     atomic_int_least64_t memory_measured_us;     /* when, by the monotonic clock, and ... */
     atomic_int_least64_t memory_measured_thread; /* ... the workers' thread_bytes at that time */
+    atomic_uint_least64_t memory_measured_held;  /* node_heap_held_bytes() at that time */
+    /* Worker 0 counts the consecutive periods without a command or a notable change of memory. */
+    atomic_uint_least64_t idle_periods;
+    atomic_uint_least64_t idle_commands; /* of all workers, at the end of the last period */
     /* The warning that the data exceeds maxmemory is suppressed until this time. Index 1 is for a
      * replica that ignores maxmemory, and index 0 for any other node: memory_warning.h. */
     atomic_int_least64_t memory_quiet_ms[2];
@@ -269,6 +274,12 @@ struct node_counters {
     atomic_int_least64_t backlog_until_ms;   /* wall clock: when overload_pause_ms() reaches 0 */
     atomic_int_least64_t severe_overload_ms; /* wall clock: overload_declare_severe() */
     atomic_int_least64_t connecting_ms;      /* wall clock: several TLS clients were connecting */
+};
+
+/* The details of the last node_measure_memory(), for INFO and the metrics. */
+struct memory_reading {
+    struct memory_totals allocator;
+    size_t resident_bytes; /* of the process; 0 until a report needs it */
 };
 
 /* The fields that each request reads come first, far from those that are written often. */
@@ -362,7 +373,8 @@ struct node {
     struct write_token write_token;
     struct quorum quorum; /* what the replicas hold of the log; wakes those whose replies wait */
     atomic_bool log_is_awaited; /* progress_tell_reader() is to call log_grew */
-    struct mutex memory_mutex;  /* taken by the worker that measures */
+    struct mutex memory_mutex;  /* taken by the worker that measures; guards the next field */
+    struct memory_reading memory_reading;
 
     /* ---- Rule 6: for the thread that has locked the slot's store. node_slot() ---- */
     struct node_slot private_slots[SLOTS];

@@ -23,6 +23,7 @@
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/digesting.h"
 #include "node/worker/slots/loading.h"
+#include "node/worker/slots/measuring.h"
 #include "node/worker/slots/moved_slots.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/slots/slot_notices.h"
@@ -33,6 +34,10 @@
 #include "node/worker/tracking/tracking.h"
 
 #include <stdlib.h>
+
+/* After IDLE_PERIODS_MIN idle periods, memory is examined only in every IDLE_PERIODS_STEP-th. */
+#define IDLE_PERIODS_MIN 5
+#define IDLE_PERIODS_STEP 10
 
 uint64_t housekeeping_period_ms(void) {
     const char *text = TARN_CHECKS ? getenv("TARN_TEST_PERIOD_MS") : NULL;
@@ -153,6 +158,25 @@ static void publish_counters(struct worker *worker) {
                           memory_order_relaxed);
 }
 
+/* Counts the periods in which no worker has run a command and memory has hardly changed. */
+static void count_idle_period(struct node *node) {
+    uint64_t commands = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        commands += atomic_load(&node->workers[i]->housekeeping.commands_seen);
+    }
+    const bool is_idle = atomic_exchange(&node->counters.idle_commands, commands) == commands &&
+                         !node_memory_has_changed(node);
+    atomic_store(&node->counters.idle_periods,
+                 is_idle ? atomic_load(&node->counters.idle_periods) + 1 : 0);
+}
+
+/* Returns whether this period asks the allocator and the kernel about memory. In every period, that
+ * would take half of the CPU time of an idle server. */
+static bool examines_memory(const struct worker *worker) {
+    return atomic_load(&worker->node->counters.idle_periods) < IDLE_PERIODS_MIN ||
+           worker->housekeeping.runs % IDLE_PERIODS_STEP == 0;
+}
+
 /* Whether the next tick is to go on with the store's housekeeping at once. */
 static bool has_chores(const struct worker *worker) {
     return !list_is_empty(&worker_store(worker)->graveyard) || worker->removal.evicts_on ||
@@ -231,7 +255,10 @@ void housekeeping_tick(struct worker *worker) {
     }
     notices_settle_losses(worker);
     const bool has_grown = client_eviction_is_due(worker);
-    client_eviction_step(worker);
+    if (has_grown || examines_memory(worker) ||
+        atomic_load(&worker->client_eviction.connections_bytes) != 0) {
+        client_eviction_step(worker);
+    }
     overflow_review(worker, has_grown);
     hot_keys_cron(worker);
     if (worker->node->release_script_memory != NULL) {
@@ -240,7 +267,8 @@ void housekeeping_tick(struct worker *worker) {
     rest(worker);
     publish_counters(worker);
     if (worker->index == 0) {
-        if (worker->node->measure_memory != NULL) {
+        count_idle_period(worker->node);
+        if (worker->node->measure_memory != NULL && examines_memory(worker)) {
             worker->node->measure_memory(worker->node);
         }
         if (worker->node->cluster != NULL) {
