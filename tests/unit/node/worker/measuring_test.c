@@ -2,6 +2,7 @@
 #include "node/worker/slots/measuring.h"
 
 #include "base/io/clock.h"
+#include "base/io/mutex_ranks.h"
 #include "tests/unit/node/worker/workers.h"
 
 static unsigned measurements;
