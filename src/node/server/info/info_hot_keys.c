@@ -5,6 +5,7 @@
 #include "node/worker/hot/hot_tracking.h"
 
 #include <ctype.h>
+#include <math.h>
 
 void info_hot_keys(struct buffer *info, struct server *server) {
     struct node *node = &server->node;
@@ -33,8 +34,11 @@ void info_append_hot_keys(struct buffer *info, const struct session *session) {
     const size_t count = hot_keys_list(session_node(session)->hot_keys, keys);
     for (size_t i = 0; i < count; i++) {
         const struct hot_key *key = &keys[i];
-        buffer_format(info, "tarn_hotkey_%zu:ops_per_sec=%.0f,share=%.3f,db=%u,slot=%u", i,
-                      key->per_second, key->share, key->database, key->slot);
+        /* printf() formats integers much faster than fractions. */
+        const long long thousandths = llround(key->share * 1000);
+        buffer_format(info, "tarn_hotkey_%zu:ops_per_sec=%lld,share=%lld.%03lld,db=%u,slot=%u", i,
+                      llround(key->per_second), thousandths / 1000, thousandths % 1000,
+                      key->database, key->slot);
         if (hot_key_is_readable(key, session->connection->user)) {
             buffer_append_string(info, ",key=");
             append_name(info, key);

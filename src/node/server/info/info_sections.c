@@ -128,6 +128,13 @@ static void append_policy(struct buffer *info, const struct server *server) {
     buffer_append(info, "\r\n", 2);
 }
 
+/* Returns the machine's memory. Without a cgroup limit, that needs no system call. */
+static uint64_t system_memory(const struct memory_limit *limit) {
+    return atomic_load(&limit->limit_bytes) == 0
+               ? atomic_load(&limit->available_bytes)
+               : (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
 void info_memory(struct buffer *info, struct server *server, const struct tally *tally) {
     const struct node *node = &server->node;
     const struct tally_sums sums = tally->sums;
@@ -137,7 +144,7 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     cluster_figures_read(server->seat, &cluster);
     memory_figures_of(server, tally, &memory);
     const struct memory_totals *allocator = &memory.allocator;
-    const uint64_t system = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    const uint64_t system = system_memory(server->memory_limit);
     info_unsigned(info, "used_memory", memory.used);
     info_size(info, "used_memory_human", memory.used);
     info_unsigned(info, "used_memory_rss", memory.resident);
