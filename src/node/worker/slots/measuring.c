@@ -7,8 +7,9 @@
 
 #include <stdlib.h>
 
-/* A report may miss the allocations of other threads than the workers for this long. */
-#define REPORT_AGE_US_MAX 20000
+/* A report may miss the allocations of other threads than the workers for this long. A node that is
+ * not idle measures in every period, so its reports rarely need a measurement of their own. */
+#define REPORT_AGE_US_MAX (HOUSEKEEPING_PERIOD_MS * US_PER_MS * 5 / 4)
 
 /* Memory that workers allocate and that is not data: for images, for the log, for reads of cold
  * values, and for the key samples of eviction. The server's other threads have an arena of their
