@@ -79,9 +79,14 @@ unsigned cold_ranking_renew(struct cold_ranking *ranking, int64_t now_ms) {
 unsigned cold_ranking_add(struct cold_ranking *ranking, const struct store *store,
                           const struct entry *entry, size_t bytes) {
     const unsigned score = cold_score_of(store, entry);
+    cold_ranking_add_score(ranking, score, bytes);
+    return score;
+}
+
+void cold_ranking_add_score(struct cold_ranking *ranking, unsigned score, size_t bytes) {
+    ASSERT(score < COLD_SCORES);
     ranking->score_bytes[score] += bytes;
     ranking->samples++;
-    return score;
 }
 
 void cold_ranking_end_round(struct cold_ranking *ranking) {

@@ -33,6 +33,8 @@ unsigned cold_ranking_renew(struct cold_ranking *ranking, int64_t now_ms);
 /* Adds a value of this size to the histogram, and returns its score. */
 unsigned cold_ranking_add(struct cold_ranking *ranking, const struct store *store,
                           const struct entry *entry, size_t bytes);
+/* The same for a score that the caller has computed. */
+void cold_ranking_add_score(struct cold_ranking *ranking, unsigned score, size_t bytes);
 void cold_ranking_end_round(struct cold_ranking *ranking);
 
 #endif
