@@ -252,6 +252,66 @@ START_TEST(turning_the_option_on_frees_memory_and_turning_it_off_evicts_nothing)
 }
 END_TEST
 
+/* ---- costly values ---- */
+
+/* Creates a sorted set of about 30 KiB. Returns false at an OOM error. */
+static bool add_board(const struct cache *cache, int number) {
+    static const char script[] = "local args = {} for i = 1, 400 do args[2 * i - 1] = i "
+                                 "args[2 * i] = ARGV[1]:rep(8) .. i end "
+                                 "return redis.call('ZADD', KEYS[1], unpack(args))";
+    redisReply *reply =
+        redisCommand(cache->client, "EVAL %s 1 board:%d %06d", script, number, number);
+    const bool is_added = reply->type == REDIS_REPLY_INTEGER;
+    ck_assert_msg(is_added || strncmp(reply->str, "OOM ", 4) == 0, "EVAL: %s", reply->str);
+    freeReplyObject(reply);
+    return is_added;
+}
+
+/* Changes each of the sorted sets. */
+static void use_boards(const struct cache *cache, int count) {
+    for (int i = 0; i < count; i++) {
+        redisAppendCommand(cache->client, "ZINCRBY board:%d 1 leader", i);
+    }
+    collections_expect_done(cache->client, count);
+}
+
+START_TEST(sorted_sets_in_use_stay_plain_while_they_fit_and_are_compressed_when_they_do_not) {
+    if (server_is_sanitized()) {
+        return; /* The limits below depend on the allocator. */
+    }
+    struct cache cache = cache_start(_i, WAL " --value-compression no");
+    set_limit(&cache, 8 * MIB, "noeviction");
+    int boards = 0;
+    while (counted_bytes(info_read(cache.client)) < 8 * MIB * 93 / 100) {
+        ck_assert(add_board(&cache, boards++));
+    }
+    use_boards(&cache, boards);
+    EXPECT(cache.client, "+OK", "CONFIG SET value-compression yes");
+    /* A slow machine may let values become idle. Each of those is decompressed once. */
+    for (int i = 0; i < 50; i++) {
+        use_boards(&cache, boards);
+    }
+    ck_assert_int_lt(info(cache.client, "tarn_decompressions"), boards / 2);
+
+    const int plain_boards = boards;
+    set_limit(&cache, 6 * MIB, "noeviction");
+    while (add_board(&cache, boards)) {
+        boards++;
+    }
+    ck_assert_int_gt(boards, 2 * plain_boards);
+    ck_assert_int_gt(info(cache.client, "tarn_compressed_keys"), boards * 97 / 100);
+
+    redisFree(cache.client);
+    server_kill(&cache.server);
+    server_restart(&cache.server, OPTIONS, cache.variant->workers, WAL " --maxmemory 7mb", NULL);
+    cache.client = server_connect(&cache.server);
+    expect_writable(&cache);
+    eventually_int(counted_bytes(info_read(cache.client)), <=, 7 * MIB);
+    ck_assert_int_eq(strtol(client_ask(cache.client, "DBSIZE").bytes + 1, NULL, 10), boards);
+    cache_stop(&cache);
+}
+END_TEST
+
 /* ---- data keeps fitting ---- */
 
 START_TEST(data_fits_while_a_client_or_a_script_reads_every_key) {
@@ -466,6 +526,7 @@ int main(int argc, char **argv) {
         a_full_cache_keeps_compressing_new_values,
         random_values_are_rarely_tried_and_later_text_is_compressed,
         turning_the_option_on_frees_memory_and_turning_it_off_evicts_nothing,
+        sorted_sets_in_use_stay_plain_while_they_fit_and_are_compressed_when_they_do_not,
         data_fits_while_a_client_or_a_script_reads_every_key,
         unread_replies_that_exceed_maxmemory_evict_nothing,
         small_log_records_that_create_large_values_are_replayed_within_the_limit,

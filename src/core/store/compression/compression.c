@@ -72,18 +72,22 @@ static void sums_add(struct compressed_sums *sums, const struct compressed_sums 
     sums->original_bytes += (uint64_t)sign * part->original_bytes;
     sums->plain_bytes += (uint64_t)sign * part->plain_bytes;
     sums->quick_bytes += (uint64_t)sign * part->quick_bytes;
+    sums->costly_saved_bytes += sign * part->costly_saved_bytes;
 }
 
 /* Counts a compressed entry in the sums of its dictionary and in the totals. */
 static void count_entry(struct store *store, const struct entry *entry, int64_t sign) {
     const struct compressed_head head = entry_compressed_head(entry);
     const size_t bytes = entry_value(entry).length;
+    const size_t plain_bytes = entry_plain_bytes(entry);
     const struct compressed_sums part = {
         .keys = 1,
         .bytes = bytes,
         .original_bytes = head.last_offset + 1U,
-        .plain_bytes = entry_plain_bytes(entry),
+        .plain_bytes = plain_bytes,
         .quick_bytes = head.is_thorough ? 0 : bytes,
+        .costly_saved_bytes =
+            costly_is(entry, plain_bytes) ? (int64_t)plain_bytes - (int64_t)bytes : 0,
     };
     sums_add(&store->compression->sums[head.dictionary], &part, sign);
     sums_add(&store->compression->totals, &part, sign);

@@ -16,6 +16,7 @@
 
 #include "core/store/compression/compression_sweep.h"
 #include "core/store/compression/compression_visits.h"
+#include "core/store/compression/costly_values.h"
 #include "core/store/compression/dictionaries.h"
 #include "core/store/compression/regrouping.h"
 
@@ -26,9 +27,10 @@
 struct compressed_sums {
     uint64_t keys;
     uint64_t bytes;
-    uint64_t original_bytes; /* serialized */
-    uint64_t plain_bytes;    /* in memory */
-    uint64_t quick_bytes;    /* the part of `bytes` that was not compressed thoroughly */
+    uint64_t original_bytes;    /* serialized */
+    uint64_t plain_bytes;       /* in memory */
+    uint64_t quick_bytes;       /* the part of `bytes` that was not compressed thoroughly */
+    int64_t costly_saved_bytes; /* plain_bytes less `bytes`, for costly values only */
 };
 
 struct compression_statistics {
@@ -45,6 +47,7 @@ struct compression {
     struct compression_visits visits;
     struct compression_sweep sweep;
     struct regrouping regrouping;
+    struct costly_values costly;
     atomic_uint_least64_t hidden_bytes; /* published by the node: node_hidden_bytes() */
     int64_t demanded_ms;                /* the time of the node's last compressing_demand() */
     /* After each failure with a value that looks random, more such values are skipped. */

@@ -3,6 +3,7 @@
 #include "base/units.h"
 #include "core/store/cold/cold_codec.h"
 #include "core/store/compression/compression.h"
+#include "core/store/slot_memory.h"
 #include "core/store/value.h"
 
 #include <stdlib.h>
@@ -55,6 +56,16 @@ static uint64_t round_bytes(const struct store *store) {
     return (uint64_t)(part + ROUND_BYTES_MIN) << store->compression->sweep.fruitless_rounds;
 }
 
+/* Whether values that were spared have to be compressed now. */
+static bool needs_spared(const struct store *store) {
+    return store->compression->sweep.spared_bytes > 0 && !store->compression->costly.may_spare;
+}
+
+/* Whether enough new or spared values are waiting for a round. These come before the reserve. */
+static bool has_plain_work(const struct store *store) {
+    return store->compression->sweep.pending_bytes >= round_bytes(store) || needs_spared(store);
+}
+
 /* Whether so many periods have passed since then. The clock may have been set back. */
 static bool is_old(const struct store *store, int64_t then_ms, int64_t periods) {
     return llabs(store->now_ms - then_ms) >
@@ -89,17 +100,18 @@ static uint64_t uncompressed_bytes(const struct store *store) {
 static bool may_retry(const struct store *store) {
     const struct compression_sweep *sweep = &store->compression->sweep;
     return may_search(store) && !regrouping_is_due(store) &&
-           uncompressed_bytes(store) >
-               sweep->retried_bytes + sweep->pending_bytes + store->heap.used_bytes / RETRY_PART;
+           uncompressed_bytes(store) > sweep->retried_bytes + sweep->pending_bytes +
+                                           sweep->spared_bytes +
+                                           store->heap.used_bytes / RETRY_PART;
 }
 
 bool compression_sweep_uses_reserve(const struct store *store) {
     const struct compression_sweep *sweep = &store->compression->sweep;
-    const bool has_grown = sweep->pending_bytes >= round_bytes(store);
-    if (!has_grown && !sweep->round.is_expected && (sweep->round.is_retry || may_retry(store))) {
+    const bool has_work = has_plain_work(store);
+    if (!has_work && !sweep->round.is_expected && (sweep->round.is_retry || may_retry(store))) {
         return true;
     }
-    return sweep->round.is_running ? sweep->round.is_thorough : !has_grown && may_regroup(store);
+    return sweep->round.is_running ? sweep->round.is_thorough : !has_work && may_regroup(store);
 }
 
 /* Whether the store is using the reserve and its dictionaries are already costly. A slightly better
@@ -120,8 +132,8 @@ static size_t find_promising_heap_bytes(const struct store *store) {
     if (!store->options->value_compression) {
         return SIZE_MAX;
     }
-    if (sweep->round.is_expected || sweep->round.is_fruitful || may_tighten(store) ||
-        may_regroup(store) || may_retry(store)) {
+    if (sweep->round.is_expected || sweep->round.is_fruitful || sweep->spared_bytes > 0 ||
+        may_tighten(store) || may_regroup(store) || may_retry(store)) {
         return 0;
     }
     if (sweep->fruitless_rounds > 0) {
@@ -157,6 +169,12 @@ void compression_sweep_review(struct store *store) {
 void compression_sweep_ignore(struct store *store, size_t heap_bytes_before) {
     /* The difference may wrap, which the addition undoes. */
     store->compression->sweep.heap_bytes += store->heap.used_bytes - heap_bytes_before;
+}
+
+void compression_sweep_note_spared(struct store *store, size_t bytes) {
+    struct compression_sweep *sweep = &store->compression->sweep;
+    sweep->spared_bytes += bytes;
+    sweep->round.spared_bytes += sweep->round.is_running ? bytes : 0;
 }
 
 bool compression_sweep_is_full_cache(const struct store *store) {
@@ -246,18 +264,23 @@ static bool round_begin(struct store *store) {
     struct compression *compression = store->compression;
     struct compression_sweep *sweep = &compression->sweep;
     const bool has_grown = sweep->pending_bytes >= round_bytes(store);
-    const bool is_thorough = !has_grown && may_tighten(store);
-    const bool is_retry = !has_grown && !is_thorough && may_retry(store);
+    const bool has_work = has_plain_work(store);
+    const bool is_thorough = !has_work && may_tighten(store);
+    const bool is_retry = !has_work && !is_thorough && may_retry(store);
     const int64_t periods = compression_sweep_is_full_cache(store) ? FULL_CACHE_PERIODS : 1;
-    if (!has_grown && !is_thorough && !is_retry && !is_old(store, sweep->round_ended_ms, periods)) {
+    if (!has_work && !is_thorough && !is_retry && !is_old(store, sweep->round_ended_ms, periods)) {
         return false;
     }
     const uint32_t outdated = is_retry ? 0 : choose_outdated(compression);
+    if (needs_spared(store)) {
+        sweep->is_unselective = false; /* That was learned without the spared values. */
+    }
     sweep->round = (struct compression_round){
         .is_running = true,
         .is_expected = has_grown && sweep->fruitless_rounds == 0,
-        .is_selective = !is_retry && sweep->fruitless_rounds == 0 && !sweep->is_unselective &&
-                        sweep->pending_bytes > store->heap.used_bytes / SELECTIVE_PART,
+        .is_selective =
+            !is_retry && sweep->fruitless_rounds == 0 && !sweep->is_unselective &&
+            sweep->pending_bytes + sweep->spared_bytes > store->heap.used_bytes / SELECTIVE_PART,
         .ignores_marks = is_retry || sweep->adoptions != compression->dictionaries.adoptions ||
                          is_old(store, sweep->marks_checked_ms, MARK_PERIODS),
         .is_thorough = is_thorough,
@@ -275,7 +298,8 @@ static bool round_begin(struct store *store) {
     return true;
 }
 
-/* Judges the round. A store that has hardly grown since data arrived may use the reserve again. */
+/* Judges the round. One that has spared values does not show that the data is incompressible. A
+ * store that has hardly grown since data arrived may use the reserve again. */
 static void round_end(struct store *store) {
     struct compression_sweep *sweep = &store->compression->sweep;
     const struct compression_round *round = &sweep->round;
@@ -283,9 +307,9 @@ static void round_end(struct store *store) {
     const bool is_fruitless = round->freed_bytes <= heap_bytes / FRUITFUL_PART &&
                               round->freed_bytes < round->new_bytes / FRUITLESS_PART;
     if (is_fruitless && round->is_selective) {
-        /* The spared values may be the only compressible ones, so the next round takes all. */
+        /* The hot values may be the only compressible ones, so the next round takes all. */
         sweep->is_unselective = true;
-    } else if (is_fruitless) {
+    } else if (is_fruitless && round->spared_bytes == 0) {
         sweep->fruitless_bytes += round->new_bytes;
         sweep->fruitless_rounds += sweep->fruitless_bytes > LEARNING_BYTES &&
                                    sweep->fruitless_rounds < FRUITLESS_ROUNDS_MAX;
@@ -302,8 +326,10 @@ static void round_end(struct store *store) {
     /* A retry that has found a useful dictionary is repeated for the values that came before it. */
     if (round->is_retry && (sweep->adoptions == store->compression->dictionaries.adoptions ||
                             round->freed_bytes <= heap_bytes / FRUITFUL_PART)) {
-        sweep->retried_bytes = uncompressed_bytes(store);
+        const uint64_t bytes = uncompressed_bytes(store);
+        sweep->retried_bytes = bytes > round->spared_bytes ? bytes - round->spared_bytes : 0;
     }
+    sweep->spared_bytes = round->spared_bytes;
     sweep->is_tight = round->is_thorough && round->freed_bytes == 0;
     sweep->round_ended_ms = store->now_ms;
     sweep->round = (struct compression_round){0};
@@ -317,11 +343,38 @@ struct step {
     unsigned threshold; /* the lowest score that a selective round takes */
     size_t work;
     size_t keys;
+    size_t spared_bytes;
 };
 
-/* Tries to compress a plain value. With `may_spare`, a value that ranks as hot is left for the next
- * round. */
-static void consider_plain(struct step *step, const struct place *place, bool may_spare) {
+/* Leaves a plain value alone if it is costly, is in use, and may be spared. Returns whether it did.
+ * The value loses its mark, so that the round that needs it will not skip it. */
+static bool try_spare(struct step *step, const struct place *place) {
+    struct store *store = step->store;
+    struct entry *entry = table_cell_element(*place->cell);
+    const size_t bytes =
+        store->compression->costly.may_spare ? costly_estimate_bytes(store, entry) : 0;
+    if (bytes == 0 || costly_is_idle(store, entry, bytes)) {
+        return false;
+    }
+    if (entry_is_marked(entry)) {
+        store_charge(store, place->slot);
+        table_cell_move(place->cell, entry_with_mark(&store->heap, entry, false));
+    }
+    step->spared_bytes += bytes;
+    step->work += COMPRESSION_VALUE_WORK;
+    return true;
+}
+
+/* Adds a plain value to the ranking. Returns whether a selective round leaves it for later. */
+static bool rank_as_hot(struct step *step, const struct entry *entry, size_t bytes) {
+    const unsigned score = costly_adjusted_score(step->store, entry, bytes);
+    cold_ranking_add_score(&step->store->compression->sweep.ranking, score, bytes);
+    return score < step->threshold;
+}
+
+/* Tries to compress a plain value. With `is_selective`, a value that ranks as hot is left for the
+ * next round. */
+static void consider_plain(struct step *step, const struct place *place, bool is_selective) {
     struct compression_sweep *sweep = &step->store->compression->sweep;
     const struct entry *entry = table_cell_element(*place->cell);
     if (entry_kind_is_large(entry_kind(entry)) && value_elements(entry) <= COLD_ELEMENTS_MAX) {
@@ -331,8 +384,7 @@ static void consider_plain(struct step *step, const struct place *place, bool ma
     if (bytes == 0) {
         return;
     }
-    if (may_spare &&
-        cold_ranking_add(&sweep->ranking, step->store, entry, bytes) < step->threshold) {
+    if (is_selective && rank_as_hot(step, entry, bytes)) {
         sweep->pending_bytes += bytes;
     } else {
         step->work += COMPRESSION_VALUE_WORK + compression_try(place, bytes);
@@ -365,7 +417,9 @@ static bool step_visit(void *context, const struct cold_walk *walk, struct table
     step->keys++;
     if (!entry_is_cold(entry) && (round->ignores_marks || !entry_is_marked(entry))) {
         const struct place place = cold_walk_place(walk, step->store, cell);
-        consider_plain(step, &place, round->is_selective);
+        if (!try_spare(step, &place)) {
+            consider_plain(step, &place, round->is_selective);
+        }
     } else if (round->dictionaries != 0 && entry_is_compressed(entry)) {
         const struct place place = cold_walk_place(walk, step->store, cell);
         consider_compressed(step, &place);
@@ -403,6 +457,10 @@ static struct compression_progress round_step(struct store *store) {
         .expected_bytes = before / (round->keys + step.keys + 1) * step.keys / FRUITFUL_PART,
     };
     round->freed_bytes += progress.freed_bytes;
+    round->spared_bytes += step.spared_bytes;
+    if (sweep->spared_bytes < round->spared_bytes) {
+        sweep->spared_bytes = round->spared_bytes;
+    }
     round->is_fruitful = progress.freed_bytes > progress.expected_bytes;
     if (is_last) {
         round_end(store);
@@ -425,8 +483,8 @@ static struct compression_progress regroup(struct store *store) {
 bool compression_sweep_step(struct store *store, struct compression_progress *progress) {
     struct compression_sweep *sweep = &store->compression->sweep;
     compression_sweep_review(store);
-    if (sweep->round.is_thorough && sweep->pending_bytes >= round_bytes(store)) {
-        sweep->round.is_running = false; /* New plain values are a much cheaper source of memory. */
+    if (sweep->round.is_thorough && has_plain_work(store)) {
+        sweep->round.is_running = false; /* Plain values are a much cheaper source of memory. */
     }
     if (sweep->round.is_running || round_begin(store)) {
         *progress = round_step(store);

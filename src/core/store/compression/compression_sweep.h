@@ -2,7 +2,8 @@
  *
  * A round begins when enough plain data may have accumulated, or when the last round is old. It
  * takes the idlest values (core/store/cold/cold_ranking.h) while much of the store is plain, and
- * otherwise all. It advances only while the node is short of memory.
+ * otherwise all. It advances only while the node is short of memory. It may spare costly values
+ * (costly_values.h). Another round is then due as soon as the store may no longer spare them.
  *
  * The sweep promises memory while it has reason to expect some. Only then may it delay spilling,
  * eviction or an OOM error.
@@ -36,7 +37,8 @@ struct compression_round {
     uint32_t dictionaries; /* a bit for each one whose values it compresses again */
     uint64_t new_bytes;    /* the pending bytes that caused the round, or 0 */
     uint64_t freed_bytes;
-    uint64_t keys; /* of the store */
+    uint64_t spared_bytes; /* since it began */
+    uint64_t keys;         /* of the store */
 };
 
 struct compression_sweep {
@@ -46,6 +48,8 @@ struct compression_sweep {
     /* Estimates the plain data that awaits the next round. It is the heap's growth since the last
      * round began, plus the hot values that this round left plain. */
     uint64_t pending_bytes;
+    /* Estimates the costly values that are being spared. Only the end of a round lowers it. */
+    uint64_t spared_bytes;
     size_t heap_bytes;         /* at the last review */
     unsigned fruitless_rounds; /* in a row; each doubles the growth that starts a round */
     uint64_t fruitless_bytes;  /* the new data of those rounds, and of the excused ones */
@@ -74,6 +78,8 @@ struct compression_progress {
 void compression_sweep_review(struct store *store);
 /* The heap had this size before a change that brought no new data. */
 void compression_sweep_ignore(struct store *store, size_t heap_bytes_before);
+/* A costly value of this size stays plain after its visit. */
+void compression_sweep_note_spared(struct store *store, size_t bytes);
 /* Data has arrived that fitted on another node or in an earlier run, and so should fit here.
  * store.compression may be NULL. */
 void compression_sweep_note_arrival(struct store *store);

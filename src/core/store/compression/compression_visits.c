@@ -1,6 +1,8 @@
 #include "core/store/compression/compression_visits.h"
 
 #include "base/memory.h"
+#include "base/units.h"
+#include "core/store/access.h"
 #include "core/store/cold/cold_codec.h"
 #include "core/store/cold/cold_drill.h"
 #include "core/store/cold/cold_store.h"
@@ -23,6 +25,7 @@ struct visit {
     uint32_t database;
     uint32_t content_length;
     uint16_t slot;
+    uint16_t extensions;
     char content[]; /* of the compressed entry */
 };
 
@@ -68,6 +71,7 @@ static void visit_enqueue(struct store *store, struct visit *visit, size_t heap_
     }
     list_push_back(&visits->queue, &visit->link);
     visits->count++;
+    visits->own_bytes += visit_bytes(visit);
     visits->bytes += visit->added_bytes;
     visits->added_bytes += visit->added_bytes;
     compression_sweep_ignore(store, heap_bytes);
@@ -126,8 +130,9 @@ static bool is_unchanged(const struct store *store, const struct visit *visit,
     return is_equal;
 }
 
-/* Compresses the visiting value again, or leaves it to the sweep. Returns the work. A changed value
- * is compressed even while the option is off, or else small changes would cause evictions. */
+/* Compresses the visiting value again, spares it, or leaves it to the sweep. Returns the work. A
+ * changed value is compressed even while the option is off, or else small changes would cause
+ * evictions. */
 static size_t settle(const struct place *place, const struct visit *visit, bool returns) {
     struct store *store = place->store;
     const struct entry *entry = table_cell_element(*place->cell);
@@ -136,6 +141,12 @@ static size_t settle(const struct place *place, const struct visit *visit, bool 
         set_mark(place, false);
         store->compression->sweep.pending_bytes += visit->added_bytes;
         return 0;
+    }
+    if (store->compression->costly.may_spare && costly_is(entry, bytes)) {
+        set_mark(place, false);
+        compression_sweep_note_spared(store, bytes);
+        costly_note_mistake(store, bytes);
+        return bytes / CHECK_SPEEDUP;
     }
     if (!is_unchanged(store, visit, entry)) {
         return compression_try(place, bytes);
@@ -152,6 +163,7 @@ size_t compression_visit_end(struct store *store, bool returns) {
     struct visit *visit =
         LIST_ENTRY(list_pop_front(&compression->visits.queue), struct visit, link);
     compression->visits.count--;
+    compression->visits.own_bytes -= visit_bytes(visit);
     compression->visits.bytes -= visit->added_bytes;
     /* Another key with the same hash does no harm: a value returns only to equal bytes. */
     const struct place place = {
@@ -172,6 +184,28 @@ size_t compression_visit_end(struct store *store, bool returns) {
     memory_free(visit);
     compression_sweep_ignore(store, heap_bytes);
     return work;
+}
+
+bool compression_visit_try_extend(struct store *store) {
+    struct compression_visits *visits = &store->compression->visits;
+    ASSERT(visits->count > 0);
+    struct visit *visit = LIST_ENTRY(visits->queue.next, struct visit, link);
+    if (visit_head(visit).kind <= ENTRY_BLOCK || visit->content_length == 0 ||
+        visit->extensions == COMPRESSION_VISIT_EXTENSIONS_MAX ||
+        store->compression->costly.may_spare || !cold_has_idle_times(store)) {
+        return false;
+    }
+    const struct table_cell *cell =
+        cold_find_hash(store, visit->database, visit->slot, visit->hash);
+    const struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
+    if (entry == NULL || entry_is_cold(entry) || costly_estimate_bytes(store, entry) == 0 ||
+        store_idle_seconds(store, entry) >= COMPRESSION_VISIT_MS / MS_PER_SECOND) {
+        return false;
+    }
+    visit->extensions++;
+    visit->began_ms = store->now_ms;
+    list_push_back(&visits->queue, list_pop_front(&visits->queue));
+    return true;
 }
 
 void compression_visits_repay(struct store *store) {

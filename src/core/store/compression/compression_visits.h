@@ -7,6 +7,8 @@
  * (entry_with_mark()), which makes the sweep skip it. The copies count in the store's heap.
  * A new string in a full cache also gets a visit, without a copy or a mark.
  *
+ * A costly value (costly_values.h) stays plain after its visit if the store may spare it.
+ *
  * One thread: the store's.
  */
 #ifndef TARN_STORE_COMPRESSION_VISITS_H
@@ -15,6 +17,8 @@
 #include "core/store/place.h"
 
 #define COMPRESSION_VISIT_MS 2000
+/* Even the visit of a busy value ends, because its copy may be outdated, and holds a dictionary. */
+#define COMPRESSION_VISIT_EXTENSIONS_MAX 30
 /* Visits keep this fraction of a full store, even if keys must be evicted for them. */
 #define COMPRESSION_VISITS_PART 256
 
@@ -23,6 +27,7 @@ struct compression_visits {
     uint64_t count;
     uint32_t copying_reads; /* for compression_visit_try_skip(); may wrap */
     size_t bytes;           /* the memory that the visits added when they began */
+    size_t own_bytes;       /* the memory of the visits themselves, with their copies */
     size_t added_bytes;     /* the part since the last housekeeping or repayment */
 };
 
@@ -36,9 +41,12 @@ void compression_visit_begin(const struct place *place);
  * that begins a visit without a copy: the sweep would pass many compressed keys to find the
  * value. */
 void compression_visit_written(const struct place *place, size_t heap_bytes_before);
-/* Ends the oldest visit, which must exist. The value is compressed again if `returns` is set.
- * Returns the work, in the unit of COMPRESSION_STEP_WORK. Never inside a command. */
+/* Ends the oldest visit, which must exist. If `returns` is set, the value is compressed again unless
+ * it is spared. Returns the work, in the unit of COMPRESSION_STEP_WORK. Never inside a command. */
 size_t compression_visit_end(struct store *store, bool returns);
+/* Makes the oldest visit, which must exist, the newest if its value is costly, is still in use, and
+ * cannot be spared. Returns whether it did. */
+bool compression_visit_try_extend(struct store *store);
 
 /* Ends excessive visits until they make up for added_bytes, and resets that field. Reads never wait
  * for memory, so they could otherwise exceed the limit without bound. */

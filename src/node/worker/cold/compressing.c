@@ -108,10 +108,33 @@ static bool has_demand(const struct store *store) {
     return llabs(store->now_ms - store->compression->demanded_ms) < DEMAND_MS;
 }
 
-/* Limits thorough compression to what the node lacks, plus an allowance for visits and for a
- * promotion, and renews the store's promise. */
+/* Whether the node would be within maxmemory if all its costly values were plain. Compressing or
+ * decompressing them hardly changes the published sizes, so these need not be fresh. */
+static bool costly_values_fit(const struct node *node) {
+    int64_t bytes = (int64_t)node_counted_memory(node) - (int64_t)node_heap_bytes(node);
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        bytes += (int64_t)atomic_load_explicit(
+            &node->keyspace->stores[i]->compression->costly.plain_heap_bytes, memory_order_relaxed);
+    }
+    return bytes <= node->store_options->maxmemory;
+}
+
+/* Whether the store may keep costly values plain, because nothing needs their memory yet. Tiered
+ * storage needs it before the limit is reached. */
+static bool may_spare(const struct node *node, const struct store *store) {
+    return store->options->value_compression && store->options->cold_size_max == 0 &&
+           !store->compression->is_drilled && !has_demand(store) &&
+           !compression_sweep_is_full_cache(store) && !node_is_over_memory(node) &&
+           costly_values_fit(node);
+}
+
+/* Decides whether costly values are spared. Limits thorough compression to what the node lacks,
+ * plus an allowance for visits and for a promotion. Renews the store's promise. */
 static void review(const struct node *node, struct store *store) {
     struct compression *compression = store->compression;
+    atomic_store_explicit(&compression->costly.plain_heap_bytes, costly_plain_heap_bytes(store),
+                          memory_order_relaxed);
+    compression->costly.may_spare = may_spare(node, store);
     if (compression->sweep.owed_bytes > 0 && !has_demand(store)) {
         const int64_t shortage = (int64_t)node_counted_memory(node) + ALLOWANCE_BYTES +
                                  node->store_options->maxmemory / ALLOWANCE_PART -
@@ -125,13 +148,25 @@ static void review(const struct node *node, struct store *store) {
     compression_sweep_review(store);
 }
 
-/* Ends visits while `is_due` holds, for one step. Returns whether any has ended. */
-static bool end_visits(struct store *store, bool (*is_due)(const struct store *), bool returns) {
+/* Ends excessive visits for one step. Returns whether any has ended. */
+static bool end_excessive_visits(struct store *store) {
     size_t work = 0;
-    while (work < COMPRESSION_STEP_WORK && is_due(store)) {
-        work += compression_visit_end(store, returns);
+    while (work < COMPRESSION_STEP_WORK && compression_visits_are_excessive(store)) {
+        work += compression_visit_end(store, true);
     }
     return work > 0;
+}
+
+/* Ends or extends the visits that are due, for one step. Their values stay plain if `is_free`. */
+static void end_due_visits(const struct node *node, struct store *store, bool is_free) {
+    size_t work = 0;
+    while (work < COMPRESSION_STEP_WORK && compression_visit_is_due(store)) {
+        const bool may_extend =
+            !is_free && store->options->value_compression && !node_is_over_memory(node);
+        work += may_extend && compression_visit_try_extend(store)
+                    ? COMPRESSION_VALUE_WORK
+                    : compression_visit_end(store, !is_free);
+    }
 }
 
 /* Takes one step toward free memory. Returns false if there is nothing to do. Ending visits is the
@@ -145,7 +180,7 @@ static bool take_step(struct store *store, bool is_over, struct compression_prog
     } else if (sweeps && compression_sweep_step(store, progress)) {
         publish(store);
         return true;
-    } else if (!end_visits(store, compression_visits_are_excessive, true)) {
+    } else if (!end_excessive_visits(store)) {
         return false;
     }
     *progress = (struct compression_progress){
@@ -172,10 +207,13 @@ static bool step_in_tick(struct worker *worker, struct store *store) {
 }
 
 size_t compressing_free_some(struct store *store) {
+    if (store->compression == NULL) {
+        return 0;
+    }
+    store->compression->costly.may_spare = false;
     compression_sweep_review(store);
     struct compression_progress progress;
-    const bool has_stepped = store->compression != NULL &&
-                             compression_sweep_promises(store, store->heap.used_bytes) &&
+    const bool has_stepped = compression_sweep_promises(store, store->heap.used_bytes) &&
                              take_step(store, true, &progress);
     return has_stepped ? progress.expected_bytes + 1 : 0;
 }
@@ -233,7 +271,7 @@ void compressing_step(struct worker *worker) {
                          !shortage_exceeds(worker, -margin - 2 * spilling_margin(node) -
                                                        FREE_BYTES_PER_STORE * node->worker_count);
     review(node, store);
-    end_visits(store, compression_visit_is_due, !is_free);
+    end_due_visits(node, store, is_free);
     bool goes_on = compression_visit_is_due(store);
     store->compression->visits.added_bytes = 0;
     if (is_free) {
@@ -268,7 +306,9 @@ bool compressing_exempts_records(struct worker *worker) {
 
 void compressing_repay(struct worker *worker) {
     for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
-        compression_visits_repay(worker_store(worker->node->workers[locks_first(left)]));
+        struct store *store = worker_store(worker->node->workers[locks_first(left)]);
+        store->compression->costly.may_spare = false;
+        compression_visits_repay(store);
     }
 }
 

@@ -1,9 +1,10 @@
 /* Compressing: keeps a node's memory below maxmemory by compressing values
  * (core/store/compression/). It comes before spilling and eviction.
  *
- * A worker compresses in its own store while memory is near the limit. A
- * command that finds memory full compresses too. Writes then wait, but never for a whole round:
- * each step raises or lowers a ceiling up to which they may continue.
+ * A worker compresses in its own store while memory is near the limit, but spares costly values
+ * while they fit (core/store/compression/costly_values.h). A command that finds memory full
+ * compresses too. Writes then wait, but never for a whole round: each step raises or lowers a
+ * ceiling up to which they may continue.
  *
  * Compression writes no log record, so it also runs at startup, on a replica and in a pause. Unless
  * a function says otherwise, it needs node_compresses(). None may be called inside a data command.
