@@ -506,6 +506,10 @@ void compression_sweep_probe(struct store *store) {
     struct step step = {.store = store};
     walk_step(&step, step_visit);
     compression_sweep_ignore(store, before);
+    /* The last round may have counted the same values, so they are not added. */
+    if (sweep->spared_bytes < step.spared_bytes) {
+        sweep->spared_bytes = step.spared_bytes;
+    }
     const size_t passed_bytes = before / (count_keys(store) + 1) * step.keys;
     if (store->heap.used_bytes + passed_bytes / FRUITLESS_PART < before) {
         sweep->fruitless_rounds = 0;

@@ -185,6 +185,18 @@ START_TEST(spared_values_are_promised_although_all_others_are_incompressible) {
 }
 END_TEST
 
+/* After fruitless rounds, only a probe notices in time that new data is compressible. */
+START_TEST(values_that_a_probe_spares_are_promised) {
+    open_store(0);
+    compression->sweep.fruitless_rounds = 1;
+    compression_sweep_probe(fixture.store);
+    ck_assert_uint_eq(compressed_of_first(KEYS), 0);
+    sweep_while_promised();
+    ck_assert_uint_eq(compressed_of_first(KEYS), KEYS);
+    fixture_close(&fixture);
+}
+END_TEST
+
 START_TEST(a_shortage_takes_strings_before_costly_values_that_are_equally_idle) {
     open_store(0);
     compression->costly.may_spare = false;
@@ -237,6 +249,7 @@ int main(void) {
     const TTest *tests[] = {
         strings_and_idle_values_are_not_spared,
         mistakes_pause_the_compression_of_idle_values_for_a_bounded_time,
+        values_that_a_probe_spares_are_promised,
         a_shortage_takes_strings_before_costly_values_that_are_equally_idle,
         only_the_visit_of_a_busy_value_is_extended_and_not_forever,
     };
