@@ -128,6 +128,7 @@ static void append_sections(struct buffer *info, const struct session *session) 
     }
     struct tally tally = {.commands = NULL};
     tally_take(&tally, server, parts);
+    buffer_reserve(info, USUAL_BYTES); /* The tally must not measure this buffer. */
     for (size_t i = 0; i < count; i++) {
         buffer_format(info, "%s# %s\r\n", info->length == 0 ? "" : "\r\n", wanted[i]->title);
         if (!connection_sees_one_server(session->connection) ||
@@ -168,7 +169,6 @@ static void append_sentinel_sections(struct buffer *info, const struct session *
 /* INFO [section ...]. */
 static void info_command(struct session *session) {
     struct buffer text = BUFFER_EMPTY;
-    buffer_reserve(&text, USUAL_BYTES);
     if (session->connection->face == FACE_SENTINEL) {
         append_sentinel_sections(&text, session);
         reply_bulk(session->reply, buffer_span(&text)); /* Also in RESP3, as redis-sentinel does. */
