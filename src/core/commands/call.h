@@ -84,8 +84,8 @@ struct call_environment {
 };
 
 /* State of a command that asks worker by worker (COMMAND_GATHERS): it runs once on each, in the
- * order of the stores, looks only at stores[store_index], and completes its reply on the last
- * one. */
+ * order of the stores, and has completed its reply after the last one. A data command has locked
+ * all stores, so it may do all its work in one run. Others look only at their own part. */
 struct gather {
     uint32_t store_index;
     uint32_t store_count;
