@@ -198,9 +198,10 @@ static inline void count_table(struct database *database, uint32_t index, const 
                                int sign) {
     database->keys += (uint64_t)sign * table->element_count;
     database->buckets_bytes += (uint64_t)sign * table_buckets_bytes(table);
-    if (database->groups != NULL) {
-        database->groups->keys[index / STORE_GROUP_SLOTS] += (uint32_t)sign * table->element_count;
+    if (database->groups == NULL) {
+        return;
     }
+    database->groups->keys[index / STORE_GROUP_SLOTS] += (uint32_t)sign * table->element_count;
     if (database_is_dense(database)) {
         uint64_t *word = &database->groups->non_empty[index / 64];
         const uint64_t bit = UINT64_C(1) << index % 64;
@@ -370,11 +371,15 @@ uint32_t database_slot_of_rank(const struct database *database, uint64_t rank) {
     uint32_t index = group * STORE_GROUP_SLOTS;
     if (database_is_dense(database)) {
         struct database_walk walk = {.next = index / 64};
-        for (const struct table *table;
-             rank >= (table = database_walk_next(database, &walk))->element_count;) {
+        ASSERT(database->groups != NULL);
+        for (;;) {
+            const struct table *table = database_walk_next(database, &walk);
+            ASSERT(table != NULL);
+            if (rank < table->element_count) {
+                return walk.index;
+            }
             rank -= table->element_count;
         }
-        return walk.index;
     }
     uint32_t number = group == 0 ? 0 : sorted_seek(database, index);
     while (rank >= sorted_keys(database, number)) {

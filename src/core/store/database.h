@@ -183,11 +183,11 @@ static inline size_t database_first_bucket_growth(uint32_t keys) {
 static inline void database_count_added(struct database *database, uint32_t index,
                                         const struct table *table) {
     database->keys++;
-    if (LIKELY(database->groups != NULL)) {
-        database->groups->keys[index / STORE_GROUP_SLOTS]++;
-    }
     if (table->element_count <= 2) {
         database->buckets_bytes += database_first_bucket_growth(table->element_count);
+    }
+    if (LIKELY(database->groups != NULL)) {
+        database->groups->keys[index / STORE_GROUP_SLOTS]++;
         if (table->element_count == 1 && database_is_dense(database)) {
             database->groups->non_empty[index / 64] |= UINT64_C(1) << index % 64;
         }
@@ -199,13 +199,14 @@ static inline void database_count_added(struct database *database, uint32_t inde
 static inline void database_count_removed(struct database *database, uint32_t index,
                                           const struct table *table) {
     database->keys--;
-    if (LIKELY(database->groups != NULL)) {
-        database->groups->keys[index / STORE_GROUP_SLOTS]--;
-    }
     if (table->element_count == 1) {
         database->buckets_bytes -= database_first_bucket_growth(2);
-    } else if (table->element_count == 0 && database_is_dense(database)) {
-        database->groups->non_empty[index / 64] &= ~(UINT64_C(1) << index % 64);
+    }
+    if (LIKELY(database->groups != NULL)) {
+        database->groups->keys[index / STORE_GROUP_SLOTS]--;
+        if (table->element_count == 0 && database_is_dense(database)) {
+            database->groups->non_empty[index / 64] &= ~(UINT64_C(1) << index % 64);
+        }
     }
 }
 
