@@ -89,30 +89,7 @@ static void walk_end(struct walk *walk) {
     buffer_free(&walk->text);
 }
 
-/* The whole processors that the current group allows: its quota of time in each period. */
-static uint32_t read_processors(struct walk *walk) {
-    const char *text = read_text(walk, walk->is_version_1 ? "cpu.cfs_quota_us" : "cpu.max");
-    const uint64_t quota = number_of(text);
-    const uint64_t period = number_of(walk->is_version_1 ? read_text(walk, "cpu.cfs_period_us")
-                                                         : text + strcspn(text, " "));
-    if (quota == 0 || period == 0 || quota / period >= UINT32_MAX) {
-        return UINT32_MAX;
-    }
-    return quota < period ? 1 : (uint32_t)(quota / period);
-}
-
-uint32_t control_group_processors(const char *root) {
-    struct walk walk = walk_begin(span_of_string(root), "cpu");
-    uint32_t lowest = UINT32_MAX;
-    do {
-        const uint32_t limit = read_processors(&walk);
-        lowest = limit < lowest ? limit : lowest;
-    } while (walk_up(&walk));
-    walk_end(&walk);
-    return lowest;
-}
-
-/* The number in the line "NAME NUMBER" of memory.stat, or 0. */
+/* The number in the line "NAME NUMBER" of memory.stat or cpu.stat, or 0. */
 static uint64_t statistic(struct span text, const char *name) {
     for (struct span line, found; span_take_line(&text, &line);) {
         if (span_take_until(&line, ' ', &found) && span_is(found, name)) {
@@ -120,6 +97,43 @@ static uint64_t statistic(struct span text, const char *name) {
         }
     }
     return 0;
+}
+
+/* The current group's quota of time in each period, as in struct group_cpu. */
+static uint32_t read_quota(struct walk *walk) {
+    const char *text = read_text(walk, walk->is_version_1 ? "cpu.cfs_quota_us" : "cpu.max");
+    const uint64_t quota = number_of(text);
+    const uint64_t period = number_of(walk->is_version_1 ? read_text(walk, "cpu.cfs_period_us")
+                                                         : text + strcspn(text, " "));
+    if (quota == 0 || period == 0 || quota / period >= UINT32_MAX / CONTROL_GROUP_CORE) {
+        return UINT32_MAX;
+    }
+    const uint64_t share = quota * CONTROL_GROUP_CORE / period;
+    return share == 0 ? 1 : (uint32_t)share;
+}
+
+bool control_group_cpu(const char *root, struct group_cpu *cpu) {
+    struct walk walk = walk_begin(span_of_string(root), "cpu");
+    *cpu = (struct group_cpu){.quota = UINT32_MAX};
+    do {
+        const uint32_t quota = read_quota(&walk);
+        if (quota != UINT32_MAX) {
+            cpu->quota = quota < cpu->quota ? quota : cpu->quota;
+            cpu->throttles +=
+                statistic(span_of_string(read_text(&walk, "cpu.stat")), "nr_throttled");
+        }
+    } while (walk_up(&walk));
+    walk_end(&walk);
+    return !walk.has_failed;
+}
+
+uint32_t control_group_processors(const char *root) {
+    struct group_cpu cpu;
+    (void)control_group_cpu(root, &cpu);
+    if (cpu.quota == UINT32_MAX) {
+        return UINT32_MAX;
+    }
+    return cpu.quota < CONTROL_GROUP_CORE ? 1 : cpu.quota / CONTROL_GROUP_CORE;
 }
 
 /* The lower of two limits, where 0 is no limit. */

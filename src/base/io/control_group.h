@@ -15,6 +15,16 @@
 /* The limit of this process in whole processors, at least 1. UINT32_MAX if there is no limit. */
 uint32_t control_group_processors(const char *root);
 
+#define CONTROL_GROUP_CORE 1000 /* the quota of one whole processor */
+
+struct group_cpu {
+    uint32_t quota;     /* in thousandths of a processor, at least 1. UINT32_MAX: no limit */
+    uint64_t throttles; /* periods in which the kernel has stopped one of the limited groups */
+};
+
+/* Reads the CPU quota of this process. Returns false as control_group_memory() does. */
+bool control_group_cpu(const char *root, struct group_cpu *cpu);
+
 struct group_memory {
     uint64_t limit_bytes; /* 0: no group has a limit */
     /* The memory of all processes in the group that has the limit. Caches of files are left out,

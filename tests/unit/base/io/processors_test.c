@@ -43,6 +43,28 @@ START_TEST(the_lowest_limit_of_a_control_group_and_its_parents_counts) {
 }
 END_TEST
 
+START_TEST(a_quota_keeps_its_fraction_and_all_limited_groups_count_their_throttles) {
+    static const struct mock_file files[] = {
+        {MOCK_SELF, "0::/pod/tarn\n"},
+        {MOCK_V2 "/cpu.stat", "nr_throttled 100\n"},
+        {MOCK_V2 "/pod/cpu.max", "25000 100000\n"},
+        {MOCK_V2 "/pod/cpu.stat", "nr_periods 9\nnr_throttled 3\nthrottled_usec 70\n"},
+        {MOCK_V2 "/pod/tarn/cpu.max", "150000 100000\n"},
+        {MOCK_V2 "/pod/tarn/cpu.stat", "nr_throttled 4\n"},
+    };
+    char root[UNIT_FOLDER_BYTES];
+    unit_folder_make(root);
+    for (size_t i = 0; i < UNIT_COUNT(files); i++) {
+        mock_groups_write(root, files[i]);
+    }
+    struct group_cpu cpu;
+    ck_assert(control_group_cpu(root, &cpu));
+    mock_groups_remove(root);
+    ck_assert_uint_eq(cpu.quota, 250);
+    ck_assert_uint_eq(cpu.throttles, 7);
+}
+END_TEST
+
 START_TEST(a_process_that_is_bound_to_one_processor_has_one) {
     cpu_set_t set;
     CPU_ZERO(&set);
@@ -55,6 +77,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         the_lowest_limit_of_a_control_group_and_its_parents_counts,
+        a_quota_keeps_its_fraction_and_all_limited_groups_count_their_throttles,
         a_process_that_is_bound_to_one_processor_has_one,
     };
     return unit_run(unit_suite("processors", tests, UNIT_COUNT(tests)));
