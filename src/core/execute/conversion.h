@@ -43,6 +43,9 @@ struct conversion_plan {
     /* Asked now and then: false ends an RDB file that takes room which others need. NULL: never. */
     bool (*has_room)(void *context);
     void *context;
+    /* Called between small pieces of an RDB file, and may sleep; as in snapshot_writer.h. */
+    bool (*pause)(void *context);
+    void *pause_context;
     int *write_error; /* gets the negative errno if the RDB file cannot be written; or NULL */
 };
 

@@ -47,6 +47,7 @@ static void mark_slots(struct merge *merge, uint64_t position) {
 
 static bool mark_effect(void *context, const struct tail_effect *effect) {
     struct merge *merge = context;
+    rdb_output_count_item(merge->plan.output);
     const struct effect_record *record = effect->record;
     if (effect_is_of_library(record->effect.kind)) {
         return true;
@@ -191,6 +192,7 @@ static bool is_in_range(const struct merge *merge, const struct effect_record *r
 static bool take_effect(void *context, const struct tail_effect *effect) {
     struct merge *merge = context;
     const struct effect_record *record = effect->record;
+    rdb_output_count_item(merge->plan.output);
     if (effect_is_of_library(record->effect.kind)) {
         libraries_change(merge->plan.libraries, record->effect.field,
                          record->effect.kind == EFFECT_LIBRARY_PUT ? &record->effect.value : NULL);

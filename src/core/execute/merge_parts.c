@@ -75,6 +75,7 @@ static bool next_item(struct merge_parts *parts, struct scratch_reader *reader,
     if (scratch_is_at_end(reader) || !scratch_read(&parts->scratch, reader, item, sizeof(*item))) {
         return false;
     }
+    rdb_output_count_item(parts->output);
     buffer_clear(&parts->bytes);
     char *place = buffer_reserve(&parts->bytes, (size_t)item->length);
     buffer_commit(&parts->bytes, (size_t)item->length);

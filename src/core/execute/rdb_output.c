@@ -4,6 +4,9 @@
 
 #include <unistd.h>
 
+/* A pause reads the clock, which costs as much as a small key. */
+#define ITEMS_PER_PAUSE 16
+
 /* Its size is said once. */
 static void begin_database(struct rdb_output *output, uint32_t number) {
     struct rdb_database database = {.number = number};
@@ -26,8 +29,21 @@ static bool is_wanted(const struct rdb_output *output) {
            rdb_writer_error(output->writer) == 0;
 }
 
+static void allow_pause(const struct conversion_plan *plan) {
+    if (plan->pause != NULL) {
+        (void)plan->pause(plan->pause_context);
+    }
+}
+
+void rdb_output_count_item(struct rdb_output *output) {
+    if (++output->items % ITEMS_PER_PAUSE == 0) {
+        allow_pause(output->plan);
+    }
+}
+
 bool rdb_output_goes_on(struct rdb_output *output) {
     const struct conversion_plan *plan = output->plan;
+    allow_pause(plan);
     output->lacks_room = plan->has_room != NULL && !plan->has_room(plan->context);
     if (output->error == 0 && plan->paging_directory != NULL) {
         output->error = paging_error();
@@ -48,6 +64,7 @@ bool rdb_output_key(struct rdb_output *output, uint32_t database) {
     }
     output->database = database;
     output->keys++;
+    rdb_output_count_item(output);
     return true;
 }
 

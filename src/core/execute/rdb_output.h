@@ -13,6 +13,7 @@ struct rdb_output {
     struct buffer sizes; /* struct rdb_database: of those that are still to come, if it is known */
     uint32_t database;   /* of the last key */
     uint64_t keys;
+    uint32_t items;  /* for rdb_output_count_item() */
     int error;       /* of a file for what has to wait: a negative errno */
     bool lacks_room; /* the plan says so */
 };
@@ -20,6 +21,8 @@ struct rdb_output {
 /* name[DISK_NAME_BYTES_MAX]: of the file for what has to wait. */
 void conversion_scratch_name(const struct conversion_plan *plan, char *name);
 
+/* Counts a key, a log record or the like. Lets the plan pause after every few of them. */
+void rdb_output_count_item(struct rdb_output *output);
 /* Between pieces of work. False: it is to end, for one of the reasons of rdb_output_key(), or
  * because the disk has no room to spare. */
 bool rdb_output_goes_on(struct rdb_output *output);

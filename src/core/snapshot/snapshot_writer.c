@@ -43,6 +43,9 @@ struct snapshot_writer {
     struct disk disk;
     struct disk_file *file;
     struct buffer *report;
+    bool (*pause)(void *context);
+    void *pause_context;
+    bool is_paced; /* as of the last pause */
     int error;
     bool is_compressed;
     unsigned rdb_version;  /* 0: any */
@@ -107,8 +110,29 @@ static int write_out(struct snapshot_writer *writer, struct span first, struct s
     return status == 0 ? 0 : fail(writer, status, "cannot sync");
 }
 
+/* Writes what is pending and then both spans, in small pieces with pauses between them. */
+static int write_paced(struct snapshot_writer *writer, struct span first, struct span second) {
+    buffer_append_span(&writer->pending, first);
+    while (writer->pending.length + second.length >= SNAPSHOT_PACED_WRITE_BYTES) {
+        const size_t length = writer->pending.length < SNAPSHOT_PACED_WRITE_BYTES
+                                  ? SNAPSHOT_PACED_WRITE_BYTES - writer->pending.length
+                                  : 0;
+        (void)writer->pause(writer->pause_context);
+        const int error = write_out(writer, span_of(second.bytes, length), span_of("", 0));
+        if (error != 0) {
+            return error;
+        }
+        second = span_of(second.bytes + length, second.length - length);
+    }
+    buffer_append_span(&writer->pending, second);
+    return 0;
+}
+
 /* Writes both, by and by. */
 static int put(struct snapshot_writer *writer, struct span first, struct span second) {
+    if (writer->is_paced && !writer->wants_direct && writer->direct == NULL) {
+        return write_paced(writer, first, second);
+    }
     bool is_full = writer->pending.length + first.length + second.length > SNAPSHOT_WRITE_BYTES;
     if (is_full && writer->wants_direct) {
         ASSERT(writer->written == 0);
@@ -138,6 +162,8 @@ struct snapshot_writer *snapshot_writer_new(const struct snapshot_writer_plan *p
     struct snapshot_writer *writer = memory_alloc_zeroed(sizeof(*writer));
     writer->disk = plan->disk;
     writer->report = plan->report;
+    writer->pause = plan->pause;
+    writer->pause_context = plan->pause_context;
     writer->is_compressed = plan->is_compressed;
     writer->wants_direct = plan->is_direct;
     writer->untried_next = 1;
@@ -272,7 +298,11 @@ int snapshot_writer_add(struct snapshot_writer *writer, const struct snapshot_co
     ASSERT(content->kind > 0 && content->kind < SNAPSHOT_INDEX);
     ASSERT(content->slot_first <= content->slot_last && content->slot_last < SLOTS);
     ASSERT(content->kind == SNAPSHOT_IMAGE || content->slot_last == 0);
-    return writer->error != 0 ? writer->error : add(writer, content);
+    const int error = writer->error != 0 ? writer->error : add(writer, content);
+    if (error == 0 && writer->pause != NULL) {
+        writer->is_paced = writer->pause(writer->pause_context);
+    }
+    return error;
 }
 
 void snapshot_writer_slot(struct snapshot_writer *writer, uint16_t slot, uint64_t position,

@@ -17,6 +17,9 @@
 #include "core/snapshot/snapshot_file.h"
 
 #define SNAPSHOT_WRITE_BYTES ((size_t)1024 * 1024)
+/* The most that a paced writer passes to the page cache at once. A kernel without preemption keeps
+ * the core for a whole write, and new pages can take a virtual machine 5 ms per MiB. */
+#define SNAPSHOT_PACED_WRITE_BYTES ((size_t)128 * 1024)
 /* After chunks that lz4 could not make smaller, so many are stored without a try, at most. */
 #define SNAPSHOT_UNTRIED_MAX 16
 
@@ -29,6 +32,9 @@ struct snapshot_writer_plan {
     bool is_compressed; /* lz4 where it helps */
     bool is_direct;     /* bypass the page cache, where the disk can: nobody reads the file soon */
     struct buffer *report; /* sentences about errors are appended; outlives the writer */
+    /* Called after each chunk, and may sleep. Returns whether the work is paced. May be NULL. */
+    bool (*pause)(void *context);
+    void *pause_context;
 };
 
 /* NULL: the file could not be made; *error is the negative errno. */

@@ -59,6 +59,52 @@ static void expect_corrupt(const struct fixture *fixture) {
     ck_assert_ptr_nonnull(strstr(written_node_report(fixture->node), "invalid length"));
 }
 
+static bool count_pause(void *count) {
+    ++*(unsigned *)count;
+    return true;
+}
+
+/* Writes a snapshot with chunks of many sizes, and returns its bytes. PAUSES is a counter, or NULL. */
+static struct buffer write_chunks(struct written_node *node, void *pauses) {
+    static char content[1024 * 1024];
+    const struct snapshot_writer_plan plan = {.disk = node->home,
+                                              .name = "temporary",
+                                              .header = {.databases = WRITTEN_DATABASES},
+                                              .report = &node->report,
+                                              .pause = pauses == NULL ? NULL : count_pause,
+                                              .pause_context = pauses};
+    for (size_t i = 0; i < sizeof(content); i++) {
+        content[i] = (char)(i % 251);
+    }
+    int error = 0;
+    struct snapshot_writer *writer = snapshot_writer_new(&plan, &error);
+    for (size_t length = 1; length <= sizeof(content); length *= 4) {
+        const struct snapshot_content chunk = {SNAPSHOT_NODE, .raw = span_of(content, length)};
+        ck_assert_int_eq(snapshot_writer_add(writer, &chunk), 0);
+    }
+    const char *name = pauses == NULL ? "plain" : "paced";
+    ck_assert_int_eq(snapshot_writer_finish(writer, &(struct snapshot_finish){.name = name}), 0);
+    struct disk_file *file = node->home.open(node->home.context, name, false, &error);
+    const size_t size = (size_t)node->home.size(file);
+    struct buffer bytes = BUFFER_EMPTY;
+    buffer_commit(&bytes, (size_t)node->home.read(file, buffer_reserve(&bytes, size), size, 0));
+    node->home.close(file);
+    return bytes;
+}
+
+START_TEST(a_paced_writer_pauses_within_large_chunks_and_writes_the_same_file) {
+    struct written_node *node = written_node_new(1, UINT64_C(1) << 20);
+    unsigned pauses = 0;
+    struct buffer plain = write_chunks(node, NULL);
+    struct buffer paced = write_chunks(node, &pauses);
+    ck_assert(span_equal(buffer_span(&plain), buffer_span(&paced)));
+    ck_assert_uint_ge(pauses, 11 + paced.length / SNAPSHOT_PACED_WRITE_BYTES);
+    buffer_free(&plain);
+    buffer_free(&paced);
+    written_node_free(node);
+}
+END_TEST
+
 START_TEST(every_flipped_bit_of_a_spool_fails_the_snapshot) {
     struct fixture fixture;
     fixture_open(&fixture);
@@ -124,6 +170,7 @@ int main(void) {
     tcase_add_test(tcase, a_chunk_in_another_place_fails_the_snapshot);
     tcase_add_test(tcase, a_truncated_spool_fails_the_snapshot);
     tcase_add_test(tcase, a_log_that_lacks_the_frames_leaves_the_spool_unchanged);
+    tcase_add_test(tcase, a_paced_writer_pauses_within_large_chunks_and_writes_the_same_file);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }
