@@ -50,6 +50,7 @@
     ROW(REDIS_FILES,     "the RDB files that are made for Redis replicas")                         \
     ROW(CUTTING_TURN,    "who may cut the next image")                                             \
     ROW(CUTTING,         "the chunks of an image that wait to be taken")                           \
+    ROW(PACER,           "the CPU budget of background work")                                      \
     ROW(COLD_SPACE,      "the buffers of cold values, and the files that are to be removed")       \
     ROW(COLD_THREADS,    "the jobs of the threads that read and write cold values")                \
     ROW(QUORUM,          "the members of the write quorum, and their positions")                   \

@@ -51,6 +51,7 @@ struct digesting;
 struct hot_keys;
 struct hot_tracking;
 struct key_holds;
+struct pacer;
 struct slot_load;
 struct tls;
 struct tls_options;
@@ -300,6 +301,7 @@ struct node {
     struct cluster *cluster;       /* NULL: the node is in none: cluster.h */
     struct hot_keys *hot_keys;     /* NULL: keys are not sampled */
     struct compacting *compacting; /* NULL: memory is not compacted */
+    struct pacer *pacer;           /* NULL: background work is not paced */
     struct key_holds *key_holds;   /* keys whose writes wait; NULL: none ever do */
     struct slot_load *slot_loads;  /* what clients cost in each slot; NULL: not counted */
     uint64_t client_id_base;       /* this process's client IDs count up from here: client_ids.h */
