@@ -88,6 +88,7 @@ void batch_feed_digest(struct batch_feed *feed) {
         move_payload_add_slot(&payload, (uint16_t)slot);
     }
     feed->digesting = moves_begin_work(feed->moves, &feed->batch);
+    move_work_pace_digests(feed->digesting);
     if (feed->has_whole_databases) {
         move_work_expect_all_digests(feed->digesting);
     }

@@ -243,14 +243,23 @@ bool moves_step(struct moves *moves) {
     }
     const int64_t now_ms = moves->replicator->now_ms;
     moves->has_more = false;
-    moves->is_waking = now_ms - moves->woken_ms >= REPLICATOR_PERIOD_MS / 2;
+    /* The workers' lanes rest while they wait for the CPU budget, and only this thread wakes them. */
+    const bool is_paced = pacer_applies(moves->node->pacer);
+    if (is_paced) {
+        replicator_poll_pacer(moves->replicator);
+    }
+    moves->is_waking =
+        now_ms - moves->woken_ms >= (is_paced ? PACER_POLL_MS : REPLICATOR_PERIOD_MS / 2);
     moves->woken_ms = moves->is_waking ? now_ms : moves->woken_ms;
     moves->view = view_of(moves);
     begin_due_sources(moves);
     for (struct list *link = moves->sides.next; link != &moves->sides;) {
         struct move_side *side = LIST_ENTRY(link, struct move_side, link);
         link = link->next;
-        if (!(side->progress.is_source ? outgoing_step(side) : incoming_step(side))) {
+        pacer_step_begin(&moves->replicator->account);
+        const bool goes_on = side->progress.is_source ? outgoing_step(side) : incoming_step(side);
+        pacer_step_end(&moves->replicator->account, false);
+        if (!goes_on) {
             side_free(side);
         }
     }

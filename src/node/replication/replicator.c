@@ -135,6 +135,13 @@ static void timer_is_due(void *context) {
     (void)context;
 }
 
+void replicator_poll_pacer(struct replicator *replicator) {
+    if (!loop_timer_is_running(&replicator->pacing)) {
+        loop_timer_start(replicator->loop, &replicator->pacing, PACER_POLL_MS, 0, timer_is_due,
+                         replicator);
+    }
+}
+
 /* A node without links is not woken. */
 static void watch_time(struct replicator *replicator) {
     bool wants = replica_links_want_time(replicator->replica_links) ||
@@ -184,6 +191,7 @@ static uint64_t sent_bytes(const struct replicator *replicator) {
 /* Closes all links, and stops the timers. */
 static void close_links(struct replicator *replicator) {
     loop_timer_stop(replicator->loop, &replicator->rest);
+    loop_timer_stop(replicator->loop, &replicator->pacing);
     moves_end(replicator->moves);
     replica_links_free(replicator->replica_links);
     replicator->replica_links = NULL;
@@ -196,6 +204,18 @@ static void close_links(struct replicator *replicator) {
     }
 }
 
+/* Runs one iteration of the loop. The pacing timer bounds the wait, so it shows late wake-ups. The
+ * loop rounds its timers up to whole milliseconds. */
+static void wait_for_events(struct replicator *replicator, bool has_more) {
+    const bool is_timed = loop_timer_is_running(&replicator->pacing);
+    const int64_t due_us =
+        is_timed ? clock_monotonic_us() + (int64_t)(PACER_POLL_MS + 1) * US_PER_MS : 0;
+    loop_run(replicator->loop, has_more ? 0 : LOOP_WAIT_FOREVER);
+    if (is_timed) {
+        pacer_note_wake_up(replicator->account.pacer, due_us);
+    }
+}
+
 /* Runs all links. Record batches and slot snapshots are copied several times on their way, and can
  * be as large as a key, so large buffers are paged. */
 static void thread_main(void *context) {
@@ -204,7 +224,7 @@ static void thread_main(void *context) {
     struct paging paging = PAGING_OF_BUFFERS;
     paging_begin(&paging);
     while (!replicator->is_stopping) {
-        loop_run(replicator->loop, has_more ? 0 : LOOP_WAIT_FOREVER);
+        wait_for_events(replicator, has_more);
         replicator->now_ms = clock_monotonic_us() / 1000;
         replicator->settings = replication_settings(replicator->server->replication);
         inbox_run(&replicator->inbox);
@@ -235,6 +255,7 @@ struct replicator *replicator_new(struct server *server) {
     struct replicator *replicator = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*replicator));
     memset(replicator, 0, sizeof(*replicator));
     replicator->server = server;
+    replicator->account.pacer = server->node.pacer;
     replicator->now_ms = clock_monotonic_us() / 1000;
     replicator->loop = loop_new();
     if (replicator->loop == NULL) {

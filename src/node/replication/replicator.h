@@ -18,6 +18,7 @@
 #include "node/replication/shard_save.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
+#include "node/worker/slots/pacer.h"
 
 /* How often what depends on time is looked at, while there are links. */
 #define REPLICATOR_PERIOD_MS 50
@@ -40,6 +41,8 @@ struct replicator {
     struct loop_timer timer;
     bool watches_time;                    /* the timer runs */
     struct loop_timer rest;               /* its end, while it runs */
+    struct loop_timer pacing;             /* of replicator_poll_pacer() */
+    struct pacer_account account;         /* for sending full syncs and slot migrations */
     int64_t now_ms;                       /* monotonic, of this iteration */
     struct replication_settings settings; /* what the options say, of this iteration */
     struct replica_links *replica_links;  /* NULL: the thread has ended */
@@ -62,6 +65,8 @@ void replicator_free(struct replicator *replicator);
 
 /* From now on the function runs behind each iteration of the loop. */
 void replicator_watch(struct replicator *replicator, void (*watch)(void *context), void *context);
+/* Schedules an iteration within PACER_POLL_MS, for work that waits for the CPU budget. */
+void replicator_poll_pacer(struct replicator *replicator);
 /* For the saving thread. */
 struct saving_links replicator_saving_links(struct replicator *replicator);
 

@@ -19,6 +19,7 @@
 #include "node/replication/failover.h"
 #include "node/replication/following/replica.h"
 #include "node/replication/link_clients.h"
+#include "node/replication/pacing_facts.h"
 #include "node/replication/replicator.h"
 #include "node/scripts/scripts.h"
 #include "node/server/cold_setup.h"
@@ -55,6 +56,7 @@
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/measuring.h"
 #include "node/worker/slots/memory_warning.h"
+#include "node/worker/slots/pacer.h"
 #include "node/worker/state/progress.h"
 #include "node/worker/state/worker.h"
 #include "node/worker/tick/listeners.h"
@@ -95,6 +97,7 @@ static void cron(struct node *node) {
     if (saving != NULL) {
         saving_cron(saving);
     }
+    pacing_facts_cron(node->server);
     const int64_t now_us = clock_monotonic_us();
     figures_sample(node->server->samples, node, now_us);
     cold_setup_cron(node->server, now_us);
@@ -167,6 +170,7 @@ static void node_init(struct server *server) {
     node->info_history = info_history_new();
     node->hot_keys = hot_keys_new(node->worker_count);
     node->compacting = compacting_new(node->keyspace);
+    node->pacer = pacer_new(node, options->server.control_group_root);
     features_init(&node->features);
     node->scripts = scripts_new();
 }
@@ -268,6 +272,7 @@ void server_free(struct server *server) {
     hot_tracking_free(&server->node);
     hot_keys_free(server->node.hot_keys);
     compacting_free(server->node.compacting);
+    pacer_free(server->node.pacer);
     denial_log_free(&server->node.denials);
     users_free(&node_state_writable(&server->node)->users);
     users_free(&server->hidden_users);

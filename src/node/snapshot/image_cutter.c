@@ -6,6 +6,7 @@
 #include "base/paging.h"
 #include "base/units.h"
 #include "node/config/parts.h"
+#include "node/snapshot/replication.h"
 
 #include <stdio.h>
 #include <time.h>
@@ -191,13 +192,6 @@ static void count_delay(struct image_cutter *cutter) {
     }
 }
 
-/* Whether writes fail until another replica has completed its sync. */
-static bool lacks_replicas(const struct node *node) {
-    return quorum_is_primary(&node->quorum) &&
-           (atomic_load(&node->server->lacks_min_replicas) ||
-            quorum_reachable(&node->quorum) + 1 < atomic_load(&node->server->write_quorum));
-}
-
 /* Lets the queue hold more chunks in memory. Returns false if the node cannot spare that. */
 static bool try_enlarge(struct image_queue *queue) {
     const size_t bytes = queue->extra_bytes + IMAGE_QUEUE_BYTES_MAX;
@@ -217,7 +211,8 @@ static bool must_continue(const struct image_queue *queue, int64_t now_us) {
     const bool is_hung = now_us - queue->taken_us > (int64_t)IMAGE_HUNG_MS * US_PER_MS;
     const bool may_delay_shutdown = atomic_load(&node_state(node)->pause_until_ms) == INT64_MAX &&
                                     cutting_turn_is_awaited(&node->cutting_turn);
-    return lacks_replicas(node) || (queue->is_retry && !is_hung && !may_delay_shutdown);
+    return replication_lacks_replicas(node->server) ||
+           (queue->is_retry && !is_hung && !may_delay_shutdown);
 }
 
 /* Starts a spool, or enlarges or fails the queue, if the receiver holds up the current round. */

@@ -9,6 +9,7 @@
 #include "core/commands/redis_version.h"
 #include "core/execute/conversion.h"
 #include "node/snapshot/saving.h"
+#include "node/worker/slots/pacer.h"
 
 #include <errno.h>
 
@@ -84,6 +85,7 @@ static bool take_snapshot(struct redis_files *files, struct buffer *report) {
 
 static enum import_status convert(struct making *making, struct file *file, const char *name,
                                   struct buffer *report) {
+    struct pacer_account account = {.pacer = making->files->server->node.pacer};
     const struct conversion_plan plan = {
         .source = &file->disk,
         .source_name = making->snapshot,
@@ -98,6 +100,8 @@ static enum import_status convert(struct making *making, struct file *file, cons
         .is_for_valkey = file->kind == REDIS_FILE_OF_VALKEY,
         .redis_version = REDIS_VERSION,
         .gives_up = &making->files->is_stopping,
+        .pause = pacer_pause,
+        .pause_context = &account,
     };
     uint64_t keys = 0;
     return file->kind == REDIS_FILE_WITHOUT_KEYS

@@ -6,6 +6,7 @@
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/cluster/map/map.h"
+#include "node/config/parts.h"
 
 #include <string.h>
 
@@ -216,6 +217,26 @@ uint32_t replication_links_read(struct replication *replication,
     }
     mutex_unlock(&replication->mutex);
     return count;
+}
+
+struct replication_demand replication_demand(struct replication *replication) {
+    mutex_lock(&replication->mutex);
+    struct replication_demand demand = {.needs = replication->needs};
+    for (uint32_t i = 0; i < replication->links_count; i++) {
+        const struct replication_link *link = &replication->links[i];
+        const bool is_syncing = !link->is_backup && link->stage == FEED_IMAGES;
+        demand.is_syncing |= is_syncing;
+        demand.is_syncing_redis |= is_syncing && link->is_redis;
+    }
+    mutex_unlock(&replication->mutex);
+    return demand;
+}
+
+bool replication_lacks_replicas(const struct server *server) {
+    const struct quorum *quorum = &server->node.quorum;
+    return quorum_is_primary(quorum) &&
+           (atomic_load(&server->lacks_min_replicas) ||
+            quorum_reachable(quorum) + 1 < atomic_load(&server->write_quorum));
 }
 
 void replication_client_set(struct replication *replication, uint32_t number,

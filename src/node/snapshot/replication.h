@@ -175,6 +175,18 @@ void replication_links_publish(struct replication *replication,
 uint32_t replication_links_read(struct replication *replication,
                                 struct replication_link links[REPLICATION_LINKS_MAX]);
 
+/* What replicas and slot migrations need from this node, as of the last publication. */
+struct replication_demand {
+    uint64_t needs;        /* the oldest WAL offset, or RETENTION_NOBODY */
+    bool is_syncing;       /* a replica is in a full sync. A backup is no replica */
+    bool is_syncing_redis; /* and it uses the protocol of Redis */
+};
+struct replication_demand replication_demand(struct replication *replication);
+
+struct server;
+/* Whether writes fail until another replica has completed its sync. */
+bool replication_lacks_replicas(const struct server *server);
+
 /* The client that this link was. */
 void replication_client_set(struct replication *replication, uint32_t number,
                             const struct client_link *client);

@@ -8,6 +8,7 @@
 #include "base/io/thread.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "core/snapshot/rdb_format.h"
 #include "core/store/cold/cold_space.h"
 #include "node/config/config.h"
@@ -260,6 +261,7 @@ static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
     const struct oplog_gap gap = saving->files.gap;
     bool may_get_room = saving_undo_takes_room(
         saving, saving_uses_start_dir(saving->job) ? saving->start_dir : ".");
+    const uint64_t paused_us = pacer_status(saving->server->node.pacer).paused_us;
     int error = write_snapshot(saving, report);
     for (int i = 0; i < SNAPSHOT_RESTARTS_MAX && is_interrupted_by_history(saving, error); i++) {
         log_notice("Restarting the snapshot because a primary was promoted or restarted");
@@ -275,6 +277,8 @@ static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
     } else {
         saving_files_accept_new(saving);
     }
+    outcome->paused_ms =
+        (int64_t)(pacer_status(saving->server->node.pacer).paused_us - paused_us) / US_PER_MS;
     outcome->lacked_room = file_lacks_room(-error);
     outcome->was_interrupted = error == -EAGAIN && !saving->is_elsewhere;
     if (error != 0 && !ends_with_cause(report, error)) {

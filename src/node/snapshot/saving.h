@@ -189,6 +189,14 @@ uint64_t saving_free_bytes(struct saving *saving, uint64_t file_system_free_byte
  * saving may be NULL. */
 uint64_t saving_disk_unused(struct saving *saving);
 
+/* The disk space of the WAL and its related files, without the undo window. */
+struct saving_usage {
+    uint64_t bytes;
+    uint64_t bytes_max; /* log-size-max, or less if the disk is smaller */
+};
+/* Any thread. */
+struct saving_usage saving_disk_usage(struct saving *saving);
+
 struct saving_status {
     struct saving_tally snapshots;
     struct saving_tally rewrites;

@@ -101,6 +101,16 @@ uint64_t saving_disk_unused(struct saving *saving) {
     return max > used ? max - used : 0;
 }
 
+struct saving_usage saving_disk_usage(struct saving *saving) {
+    const struct saving_disk *disk = &saving->disk;
+    mutex_lock(&saving->mutex);
+    const bool is_disk_smaller = disk->file_system_bytes != 0 && disk->room_bytes < disk->max;
+    const struct saving_usage usage = {.bytes = sum_without_window(saving, disk->log_bytes),
+                                       .bytes_max = is_disk_smaller ? disk->room_bytes : disk->max};
+    mutex_unlock(&saving->mutex);
+    return usage;
+}
+
 /* ---- by worker 0 ---- */
 
 /* The log position from which on writes are refused, or 0 for no limit. With the mutex. */

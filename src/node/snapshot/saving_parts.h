@@ -21,6 +21,7 @@
 #include "node/snapshot/saving_backup.h"
 #include "node/snapshot/saving_clock.h"
 #include "node/worker/slots/cutting.h"
+#include "node/worker/slots/pacer.h"
 
 /* saving_disk.c: bytes on disk. Numbers with the mutex, or read by the saving thread where it alone
  * writes them. */
@@ -180,6 +181,7 @@ struct saving {
     uint64_t end;
     unsigned char node_id[OPLOG_NODE_ID_BYTES];
     struct cutting *cutting;
+    struct pacer_account account;   /* of the thread that writes the snapshot */
     struct history begin_history;   /* of the log when the image was begun */
     uint64_t begin;                 /* where the log stood when the image was begun */
     char name[DISK_NAME_BYTES_MAX]; /* of the file, as the options said then */

@@ -40,6 +40,7 @@ static bool convert(struct saving *saving, int *error, struct buffer *report) {
     const struct saving_rdb *rdb = &saving->rdb;
     char temporary[DISK_NAME_BYTES_MAX];
     saving_temporary_name(saving->server, SAVING_TEMPORARY_RDB, temporary);
+    struct pacer_account account = {.pacer = saving->server->node.pacer};
     const struct conversion_plan plan = {
         .source = &rdb->folder,
         .source_name = rdb->snapshot,
@@ -58,6 +59,8 @@ static bool convert(struct saving *saving, int *error, struct buffer *report) {
         .gives_up = &rdb->gives_up,
         .has_room = has_room,
         .context = &saving->rdb,
+        .pause = pacer_pause,
+        .pause_context = &account,
         .write_error = error,
     };
     uint64_t position;

@@ -10,7 +10,8 @@
  *
  * Snapshots for the log's growth are paced. The threshold is the growth that the options ask for.
  * Past the threshold, the snapshot waits until a pause has passed since the last snapshot:
- * SAVING_PAUSE_FACTOR times the duration of that snapshot. The pause ends early in two cases:
+ * SAVING_PAUSE_FACTOR times the duration of that snapshot, without its waits for the CPU budget.
+ * The pause ends early in two cases:
  *
  *  1. The log has grown by the limit, which bounds the log that a start replays. The limit is
  *     SAVING_LIMIT_THRESHOLDS thresholds, and at least SAVING_LIMIT_BYTES. A small

@@ -133,7 +133,7 @@ static int wait_until_written(const struct saving *saving, uint64_t position) {
     return 0;
 }
 
-static struct snapshot_writer *writer_new(const struct saving *saving, const struct disk *folder,
+static struct snapshot_writer *writer_new(struct saving *saving, const struct disk *folder,
                                           struct buffer *report, int *error) {
     char name[DISK_NAME_BYTES_MAX];
     saving_temporary_name(saving->server, SAVING_TEMPORARY_SNAPSHOT, name);
@@ -151,6 +151,8 @@ static struct snapshot_writer *writer_new(const struct saving *saving, const str
         .is_compressed = saving->is_compressed,
         .is_direct = saving->is_direct,
         .report = report,
+        .pause = pacer_pause,
+        .pause_context = &saving->account,
     };
     memcpy(plan.header.node_id, saving->node_id, sizeof(plan.header.node_id));
     return snapshot_writer_new(&plan, error);
@@ -246,6 +248,7 @@ static void uncache_old_snapshot(const struct saving *saving) {
 }
 
 int saving_write_snapshot(struct saving *saving, struct buffer *report) {
+    saving->account = (struct pacer_account){.pacer = saving->server->node.pacer};
     uncache_old_snapshot(saving);
     cutting_turn_take(&saving->server->node.cutting_turn);
     stop_visit(&saving->server->node, begin_image, saving);

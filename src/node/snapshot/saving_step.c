@@ -129,7 +129,8 @@ static void snapshot_end(struct saving_step *step, bool is_done, int64_t now_ms)
         step->raw_bytes = step->new_raw_bytes;
         step->file_bytes = step->new_file_bytes;
         step->last_ended_ms = now_ms;
-        step->last_took_ms = now_ms - step->tried_ms;
+        const int64_t worked_ms = now_ms - step->tried_ms - step->paused_ms;
+        step->last_took_ms = worked_ms > 0 ? worked_ms : 0;
         step->last_end = step->new_end;
     }
 }
@@ -305,6 +306,9 @@ void saving_step_done(struct saving_step *step, const struct saving_action *acti
     step->is_failing = step->is_failing || !outcome->is_done;
     step->lacked_room = step->lacked_room || outcome->lacked_room;
     step->was_interrupted = step->was_interrupted || outcome->was_interrupted;
+    if (action->kind == SAVING_TAKE_SNAPSHOT) {
+        step->paused_ms = outcome->paused_ms;
+    }
     if (action->kind == SAVING_END_LOG) {
         step->has_stale_log = step->has_stale_log || step->running == SAVING_LOG_OFF;
     }

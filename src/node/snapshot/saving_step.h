@@ -93,6 +93,7 @@ struct saving_outcome {
     uint64_t end;      /* the log up to here is in it; of SAVING_CHANGE_LOG: where the log ends */
     uint64_t raw_bytes;
     uint64_t file_bytes;
+    int64_t paused_ms; /* of SAVING_TAKE_SNAPSHOT: how long it waited for the CPU budget */
     uint64_t base_end; /* of SAVING_CHANGE_LOG: where the snapshot ends from which it goes on */
 };
 
@@ -133,6 +134,7 @@ struct saving_step {
     uint64_t new_end;        /* likewise */
     uint64_t new_raw_bytes;  /* likewise */
     uint64_t new_file_bytes; /* likewise */
+    int64_t paused_ms;       /* likewise */
 
     bool has_stale_log; /* it was switched off, and is still to be put away */
     bool has_failed;    /* the last snapshot */
@@ -149,7 +151,7 @@ struct saving_step {
     uint64_t raw_bytes;       /* of the data in it, not compressed */
     uint64_t file_bytes;      /* of that snapshot's file; 0: none was taken since the start */
     int64_t last_ended_ms;    /* when that snapshot was complete */
-    int64_t last_took_ms;     /* how long that snapshot took; 0: none was taken since the start */
+    int64_t last_took_ms;     /* its duration without pauses; 0: none was taken since the start */
     uint64_t rewritten_bytes; /* of log that rewrites have covered since the last SAVING_SNAPSHOT */
     struct saving_tally snapshots;
     struct saving_tally rewrites;

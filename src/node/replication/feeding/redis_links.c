@@ -338,9 +338,9 @@ static void link_read(struct link *link) {
     }
 }
 
-/* Fills and sends, as far as the socket takes it. True: there is more. */
-static bool link_write(struct link *link) {
-    uint64_t sent_max = link->socket.stream.sent_bytes + LINK_SENT_BYTES_MAX;
+/* Fills and sends about BYTES_MAX, as far as the socket takes it. True: there is more. */
+static bool link_write(struct link *link, size_t bytes_max) {
+    uint64_t sent_max = link->socket.stream.sent_bytes + bytes_max;
     bool goes_on = true;
     while (link->socket.reason == NULL && !link->socket.stream.is_full &&
            link->socket.stream.sent_bytes < sent_max) {
@@ -363,6 +363,24 @@ static bool link_write(struct link *link) {
         }
     }
     return link->socket.reason == NULL && !link->socket.stream.is_full;
+}
+
+/* Calls link_write(), within the CPU budget while the link sends its RDB file. */
+static bool link_write_paced(struct link *link) {
+    struct replicator *replicator = link->links->replicator;
+    struct pacer_account *account = &replicator->account;
+    if (redis_feed_stage(link->feed) != REDIS_FEED_SEND) {
+        return link_write(link, LINK_SENT_BYTES_MAX);
+    }
+    if (!link->socket.stream.is_full && pacer_is_pausing(account)) {
+        replicator_poll_pacer(replicator);
+        return false;
+    }
+    pacer_step_begin(account);
+    const bool has_more =
+        link_write(link, pacer_applies(account->pacer) ? LINK_FILL_BYTES : LINK_SENT_BYTES_MAX);
+    pacer_step_end(account, false);
+    return has_more;
 }
 
 /* A replica that neither takes nor sends bytes would hold the log, or the file, for nobody. A
@@ -487,7 +505,7 @@ static bool link_step(struct link *link) {
         keep_alive(link);
     }
     link_read(link);
-    bool has_more = link->feed != NULL && link_write(link);
+    bool has_more = link->feed != NULL && link_write_paced(link);
     if (link->socket.reason == NULL) {
         if (link->feed != NULL) {
             link_check(link);

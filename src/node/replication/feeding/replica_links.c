@@ -539,11 +539,10 @@ static bool link_fill(struct link *link) {
     return goes_on;
 }
 
-/* Fills and sends, as far as the socket takes it. True: there is more. */
-static bool link_write(struct link *link) {
+/* Fills and sends about BYTES_MAX, as far as the socket takes it. True: there is more. */
+static bool link_write(struct link *link, size_t bytes_max) {
     /* Compression takes time, so the other site yields to local replicas after each filling. */
-    uint64_t sent_max =
-        link->socket.stream.sent_bytes + (link->site.crosses_sites ? 1 : LINK_SENT_BYTES_MAX);
+    uint64_t sent_max = link->socket.stream.sent_bytes + (link->site.crosses_sites ? 1 : bytes_max);
     while (link->socket.reason == NULL && !link->socket.stream.is_full &&
            link->socket.stream.sent_bytes < sent_max) {
         if (!link_socket_send(&link->socket)) {
@@ -564,6 +563,23 @@ static bool link_write(struct link *link) {
         }
     }
     return link->socket.reason == NULL && !link->socket.stream.is_full;
+}
+
+/* Calls link_write(). Sending slot snapshots is charged to the CPU budget, but never waits for it:
+ * the workers' pauses set its pace. */
+static bool link_write_paced(struct link *link) {
+    struct replicator *replicator = link->links->replicator;
+    if (feed_stage(link->feed) != FEED_IMAGES) {
+        return link_write(link, LINK_SENT_BYTES_MAX);
+    }
+    const bool is_paced = pacer_applies(replicator->account.pacer);
+    if (is_paced) {
+        replicator_poll_pacer(replicator); /* No other thread of a full sync sees late wake-ups. */
+    }
+    pacer_step_begin(&replicator->account);
+    const bool has_more = link_write(link, is_paced ? LINK_FILL_BYTES : LINK_SENT_BYTES_MAX);
+    pacer_step_end(&replicator->account, false);
+    return has_more;
 }
 
 /* Notes when the replica last came to need less of the log. */
@@ -722,7 +738,7 @@ static bool link_step(struct link *link) {
     grant_read_lease(link);
     request_save(link);
     feed_ask(link->feed, quorum_asked(&link->links->node->quorum));
-    bool has_more = link_write(link);
+    bool has_more = link_write_paced(link);
     if (link->socket.reason == NULL) {
         link_check(link);
         stream_listen(&link->socket.stream, link_listens(link));

@@ -16,6 +16,7 @@
 #include "node/worker/slots/move_digest.h"
 #include "node/worker/slots/move_payload.h"
 #include "node/worker/slots/moved_slots.h"
+#include "node/worker/slots/pacer.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/slots/store_task.h"
 #include "node/worker/state/cluster.h"
@@ -71,7 +72,8 @@ struct move_work {
     struct slot_set stored; /* the slots under which the batch's keys can be stored */
     struct lane *lanes;
     uint32_t lanes_count;
-    uint64_t stores;           /* of the lanes, as bits */
+    uint64_t stores; /* of the lanes, as bits */
+    bool paces_digests;
     atomic_bool is_over;       /* stopped or failed */
     uint64_t positions[SLOTS]; /* of digests; each is written by its slot's lane */
 
@@ -560,6 +562,17 @@ static void check_store(struct lane *lane) {
     }
 }
 
+/* Whether the lane rests until the CPU budget allows more of this part. Log records never wait,
+ * because a cutover needs them. */
+static bool awaits_budget(const struct lane *lane, const struct part *part) {
+    const struct worker *worker = lane->task.worker;
+    const bool is_paced = part->kind == MOVE_PAYLOAD_IMAGE ||
+                          (part->kind == MOVE_PAYLOAD_DIGEST && lane->work->paces_digests);
+    return is_paced && !cluster_holds_slots(worker->node->cluster) &&
+           pacer_is_pausing(pacer_account_of(worker));
+}
+
+/* Takes one bounded step through the lane's parts. Returns whether another step is due at once. */
 static bool lane_step(struct store_task *task) {
     struct lane *lane = (struct lane *)task;
     struct worker *worker = task->worker;
@@ -568,16 +581,18 @@ static bool lane_step(struct store_task *task) {
         (struct call){.environment = &worker->executor.environment, .now_ms = worker->now_ms};
     lane->spent_bytes = 0;
     check_store(lane);
+    pacer_step_begin(pacer_account_of(worker));
     for (struct part *part; outcome == PART_DONE && !atomic_load(&lane->work->is_over) &&
                             (part = part_of(lane)) != NULL;) {
         if (!part->is_joint) {
             resume_workers(worker);
         }
-        outcome = take_part(lane, part);
+        outcome = awaits_budget(lane, part) ? PART_RESTS : take_part(lane, part);
         if (outcome == PART_DONE) {
             leave_part(lane, part);
         }
     }
+    pacer_step_end(pacer_account_of(worker), false);
     gate_append(worker);
     worker->executor.changes += lane->call.changes;
     resume_workers(worker);
@@ -630,6 +645,10 @@ void move_work_expect_all_digests(struct move_work *work) {
     mutex_lock(&work->mutex);
     work->digests_expected = SLOTS;
     mutex_unlock(&work->mutex);
+}
+
+void move_work_pace_digests(struct move_work *work) {
+    work->paces_digests = true;
 }
 
 /* Takes the part over. */

@@ -16,7 +16,8 @@
  *     it to all stores. Each of its writes is therefore in one record batch of the WAL.
  *
  * A flush of the database is a failure. The lanes rest while writes are paused or the log has no
- * room. The caller bounds the payloads that wait.
+ * room, and before a step of an image while they wait for the CPU budget (pacer.h). The caller
+ * bounds the payloads that wait.
  *
  * Lifecycle: move_work_new(); move_work_stop(); move_work_free() once move_work_has_stopped(). The
  * workers must run until then. Thread: one owner's, which is no worker.
@@ -50,6 +51,9 @@ void move_work_add(struct move_work *work, struct span payload, bool is_joint);
 /* The digest is complete only with all slots, not just the batch's: see MOVE_PAYLOAD_ANCHOR. To be
  * called before the first digest is added. */
 void move_work_expect_all_digests(struct move_work *work);
+/* Lets digests wait for the CPU budget. Only a source may do so, because a cutover can be waiting
+ * for those of the target. To be called before the first payload is added. */
+void move_work_pace_digests(struct move_work *work);
 /* Makes every lane look for a flush, behind the payloads so far: see has_checked. */
 void move_work_check(struct move_work *work);
 /* Lets lanes that rest try again. To be called now and then. */

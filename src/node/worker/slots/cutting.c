@@ -6,7 +6,10 @@
 #include "node/worker/request/databases.h"
 #include "node/worker/request/script_needs.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/slots/pacer.h"
+#include "node/worker/state/cluster.h"
 #include "node/worker/state/connection.h"
+#include "node/worker/state/deadlines.h"
 
 #define SLOTS_BYTES (SLOTS * sizeof(struct cutting_slot))
 
@@ -19,6 +22,13 @@ static void count_memory(struct node *node, size_t bytes) {
 static void uncount_memory(struct node *node, size_t bytes) {
     atomic_fetch_add(&node->counters.cutting_freed_bytes, bytes);
     atomic_fetch_sub(&node->counters.cutting_bytes, bytes);
+}
+
+/* Tells the pacer how near the cut is to holding writes. */
+static void report_memory(const struct cutting *cutting) {
+    pacer_set_snapshot_memory(cutting->node->pacer,
+                              atomic_load(&cutting->queued) + atomic_load(&cutting->kept),
+                              CUTTING_HOLD_BYTES);
 }
 
 /* ---- the worker's side ---- */
@@ -88,6 +98,7 @@ static void say_kept(struct worker *worker, size_t bytes) {
     struct store_state *state = worker_store_state(worker);
     atomic_fetch_add(&state->cutting->kept, bytes - state->cut_kept);
     state->cut_kept = bytes;
+    report_memory(state->cutting);
 }
 
 static void drop_cut(struct worker *worker) {
@@ -121,8 +132,32 @@ static size_t step_bytes(struct worker *worker) {
     return bytes < CUTTING_STEP_BYTES_MIN ? CUTTING_STEP_BYTES_MIN : bytes;
 }
 
-/* Cuts a piece of the worker's part of the image. With MINDS_QUEUE, a full queue prevents that. */
-static void step(struct worker *worker, bool minds_queue) {
+/* Returns the size of the queue at which the worker's steps wait. A paced snapshot stays far below
+ * the size that would end its pacing. A slow receiver must fill the queue to get its spool. */
+static size_t queue_limit(const struct store_state *state, const struct pacer_account *account) {
+    uint16_t inside;
+    if (state->cutting->plan.spares_writers) {
+        return CUTTING_QUEUE_BYTES_MAX;
+    }
+    if (account != NULL && pacer_applies(account->pacer)) {
+        return CUTTING_PACED_BYTES;
+    }
+    return cut_is_inside(state->cut, &inside) ? CUTTING_HOLD_BYTES : CUTTING_QUEUE_BYTES_MAX;
+}
+
+/* Whether the worker's next step waits for the CPU budget. A tick is then scheduled. */
+static bool awaits_budget(struct worker *worker, struct pacer_account *account) {
+    if (!pacer_is_pausing(account) || worker_store_state(worker)->cut_holds_writes ||
+        cluster_holds_slots(worker->node->cluster)) {
+        return false;
+    }
+    deadlines_add(worker, account->resume_us);
+    return true;
+}
+
+/* Cuts a piece of the worker's part of the image. With MINDS_QUEUE, a full queue prevents that.
+ * With an ACCOUNT, the step is paced. */
+static void step(struct worker *worker, bool minds_queue, struct pacer_account *account) {
     struct store_state *state = worker_store_state(worker);
     const struct cut *open = worker_store(worker)->open_cut;
     if (open != NULL && open != state->cut) {
@@ -133,11 +168,12 @@ static void step(struct worker *worker, bool minds_queue) {
         end_part(worker);
         return;
     }
-    uint16_t inside;
-    size_t queued_max = cut_is_inside(state->cut, &inside) && !cutting->plan.spares_writers
-                            ? CUTTING_HOLD_BYTES
-                            : CUTTING_QUEUE_BYTES_MAX;
-    worker->cutting.waits = false;
+    report_memory(cutting);
+    worker->cutting.waits = awaits_budget(worker, account);
+    if (worker->cutting.waits) {
+        return;
+    }
+    const size_t queued_max = queue_limit(state, account);
     if (minds_queue && atomic_load(&cutting->queued) >= queued_max) {
         worker->cutting.waits = true;
         atomic_store(&worker->cutting.awaits_room, true);
@@ -151,9 +187,12 @@ static void step(struct worker *worker, bool minds_queue) {
     gate_append(worker);
     struct cut_work work = {0};
     cut_set_step(state->cut, step_bytes(worker));
-    cut_set_end(state->cut,
-                state->wants_cut_gap || atomic_load(&cutting->queued) >= CUTTING_QUEUE_BYTES_MAX);
-    bool is_done = cut_step(state->cut, &work);
+    cut_set_end(state->cut, state->wants_cut_gap || pacer_slice_is_over(account) ||
+                                atomic_load(&cutting->queued) >= CUTTING_QUEUE_BYTES_MAX);
+    pacer_step_begin(account);
+    const bool is_done = cut_step(state->cut, &work);
+    uint16_t inside;
+    pacer_step_end(account, cut_is_inside(state->cut, &inside));
     worker->work.buckets += work.buckets;
     worker->work.cut_bytes += work.bytes;
     if (is_done) {
@@ -165,7 +204,7 @@ static void step(struct worker *worker, bool minds_queue) {
 
 void cutting_step(struct worker *worker) {
     if (UNLIKELY(worker_store_state(worker)->cut != NULL)) {
-        step(worker, true);
+        step(worker, true, pacer_account_of(worker));
     }
 }
 
@@ -184,7 +223,7 @@ struct cold_waker cutting_waker(struct worker *worker) {
 
 void cutting_step_in_stop(struct worker *worker) {
     ASSERT(node_is_stopped(worker->node));
-    step(worker, worker_store_state(worker)->cutting->plan.bytes_max == 0);
+    step(worker, worker_store_state(worker)->cutting->plan.bytes_max == 0, NULL);
 }
 
 /* ---- writes that wait ---- */
@@ -508,6 +547,7 @@ static void wake_workers(const struct node *node) {
 void cutting_stored(struct cutting *cutting, size_t bytes) {
     size_t before = atomic_fetch_sub(&cutting->queued, bytes);
     ASSERT(before >= bytes);
+    report_memory(cutting);
     if (before - bytes < CUTTING_QUEUE_BYTES_MAX / 2) {
         wake_workers(cutting->node);
     }
@@ -555,6 +595,7 @@ void cutting_free(struct cutting *cutting) {
         cutting_stored(cutting, image_chunk_bytes(chunk));
         cutting_chunk_free(node, chunk);
     }
+    report_memory(cutting); /* Threads report concurrently, so their last word may be stale. */
     cutting_free_slots(cutting);
     memory_free(cutting->posts);
     mutex_destroy(&cutting->mutex);

@@ -20,6 +20,8 @@
  * Time: a tick that served requests takes a step in proportion to them, so that a busy worker gives
  * an eighth of its time or so. Whole steps are for who is idle: from the second tick in a row that
  * found none. The first one may be a gap between requests and the answers that they wait for.
+ * While the CPU budget applies (pacer.h), a worker pauses after each slice, if possible between two
+ * slots. A snapshot's thread pauses too, so the workers stay CUTTING_PACED_BYTES ahead of it at most.
  */
 #ifndef TARN_WORKER_CUTTING_H
 #define TARN_WORKER_CUTTING_H
@@ -31,6 +33,7 @@
 #define CUTTING_QUEUE_BYTES_MAX ((size_t)8 * 1024 * 1024)
 #define CUTTING_HOLD_BYTES (CUTTING_QUEUE_BYTES_MAX + CUTTING_QUEUE_BYTES_MAX / 2)
 #define CUTTING_SCRIPT_HOLD_BYTES (2 * CUTTING_QUEUE_BYTES_MAX)
+#define CUTTING_PACED_BYTES (CUTTING_QUEUE_BYTES_MAX / 4)
 
 /* Bytes of a step beside requests: so many for each, and never fewer in all. */
 #define CUTTING_BYTES_PER_REQUEST ((size_t)96)

@@ -12,6 +12,7 @@ struct bench {
     struct saving_step step;
     struct server_options options;
     struct saving_figures figures;
+    int64_t paused_ms; /* of each snapshot, in addition to TOOK_MS */
 };
 
 /* Starts a server with so many bytes of data, which has taken no snapshot yet. */
@@ -34,13 +35,14 @@ static void take(struct bench *bench, enum saving_job job) {
         .end = bench->step.last_end + bench->figures.grown_bytes,
         .raw_bytes = bench->step.raw_bytes,
         .file_bytes = bench->step.raw_bytes / 2,
+        .paused_ms = bench->paused_ms,
     };
     struct saving_facts facts = {
         .log = SAVING_LOG_KEPT, .is_at_home = true, .now_ms = bench->figures.now_ms};
     saving_step_ask(&bench->step, job);
     struct saving_action action = saving_step_next(&bench->step, &facts);
     while (action.kind != SAVING_TELL) {
-        facts.now_ms += action.kind == SAVING_TAKE_SNAPSHOT ? TOOK_MS : 0;
+        facts.now_ms += action.kind == SAVING_TAKE_SNAPSHOT ? TOOK_MS + bench->paused_ms : 0;
         saving_step_done(&bench->step, &action, &outcome);
         action = saving_step_next(&bench->step, &facts);
     }
@@ -70,6 +72,18 @@ START_TEST(growth_waits_ten_times_as_long_as_the_last_snapshot_took) {
         bench.figures.now_ms++;
     }
     take(&bench, SAVING_COPY);
+    ck_assert_int_eq(asked(&bench, 100 * MIB), SAVING_REWRITE);
+}
+END_TEST
+
+START_TEST(waits_for_the_cpu_budget_do_not_lengthen_the_pause) {
+    struct bench bench;
+    bench_init(&bench, 100 * MIB);
+    bench.paused_ms = 4 * TOOK_MS;
+    take(&bench, SAVING_REWRITE);
+    bench.figures.now_ms += PAUSE_MS - 1;
+    ck_assert_int_eq(asked(&bench, 100 * MIB), SAVING_JOBS);
+    bench.figures.now_ms++;
     ck_assert_int_eq(asked(&bench, 100 * MIB), SAVING_REWRITE);
 }
 END_TEST
@@ -243,6 +257,7 @@ int main(void) {
     const TTest *tests[] = {
         a_replica_begins_no_snapshot_until_its_copy_is_whole,
         growth_waits_ten_times_as_long_as_the_last_snapshot_took,
+        waits_for_the_cpu_budget_do_not_lengthen_the_pause,
         the_pause_ends_at_the_limit_that_bounds_a_restart,
         a_short_disk_and_save_rules_do_not_wait_for_the_pause,
         frequent_saves_that_write_three_times_the_log_are_wasteful,
