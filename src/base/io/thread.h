@@ -49,7 +49,7 @@ enum thread_trait {
     ROW(IMPORT, "import", THREAD_PLAIN,                                                            \
         "the Redis file that the first start reads; all stores, while it has a stop",              \
         "a stop of the workers")                                                                   \
-    ROW(REDIS_FILES, "redis files", THREAD_APART,                                                  \
+    ROW(REDIS_FILES, "redis files", THREAD_APART | THREAD_NICE,                                    \
         "the making of RDB files for Redis replicas",                                              \
         "saving, a stop of the workers")                                                           \
     ROW(SAVING, "saving", THREAD_APART,                                                            \

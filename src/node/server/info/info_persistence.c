@@ -10,6 +10,7 @@
 #include "node/snapshot/saving_clock.h"
 #include "node/snapshot/saving_files.h"
 #include "node/snapshot/saving_rescue.h"
+#include "node/worker/slots/pacer.h"
 #include "node/worker/state/worker.h"
 
 static const char *status_text(bool has_failed) {
@@ -87,6 +88,16 @@ static void append_undo(struct buffer *info, const struct server *server,
                       i, (long long)log->id, (long long)log->earliest_ms,
                       history_format(history, &log->history), (unsigned long long)log->end);
     }
+}
+
+/* Reports the CPU budget of saves, full syncs and slot migrations. */
+static void append_pacing(struct buffer *info, const struct server *server) {
+    const struct pacer_status status = pacer_status(server->node.pacer);
+    info_text(info, "tarn_pacing_state", status.state);
+    info_unsigned(info, "tarn_pacing_budget_millicores", status.share);
+    info_unsigned(info, "tarn_pacing_slices", status.slices);
+    info_unsigned(info, "tarn_pacing_paused_ms", status.paused_us / US_PER_MS);
+    info_unsigned(info, "tarn_pacing_slowdowns", status.slowdowns);
 }
 
 /* Reports files that were deleted while the server was running. */
@@ -190,6 +201,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
     append_undo_offset(info, status.has_log ? node_state(&server->node)->log : NULL);
     info_unsigned(info, "tarn_cut_early_buckets", status.early_buckets);
     info_unsigned(info, "tarn_cut_writes_held", status.writes_held);
+    append_pacing(info, server);
     if (is_loading) {
         append_loading(info, server);
     }

@@ -25,6 +25,7 @@
 #include "node/worker/slots/loading.h"
 #include "node/worker/slots/measuring.h"
 #include "node/worker/slots/moved_slots.h"
+#include "node/worker/slots/pacer.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/slots/slot_notices.h"
 #include "node/worker/state/worker.h"
@@ -266,6 +267,7 @@ void housekeeping_tick(struct worker *worker) {
     }
     rest(worker);
     publish_counters(worker);
+    pacer_count_requests(worker);
     if (worker->index == 0) {
         count_idle_period(worker->node);
         if (worker->node->measure_memory != NULL && examines_memory(worker)) {
