@@ -35,6 +35,7 @@ import misses_options
 import moves
 import neighbors
 import overload
+import pacing
 import pauses
 import persistence
 import pipelines
@@ -65,7 +66,7 @@ LOAD_CORE = 1
 LOAD_SECONDS_MAX = 600
 PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "collections": elements.run, "pauses": pauses.run, "reshard": reshard.reshard_run,
-    "overload": overload.run, "commands": commands.run,
+    "overload": overload.run, "commands": commands.run, "pacing": pacing.run,
     "access": access.run, "moves": moves.run, "leases": read_leases.run, "json": documents.run,
     "scripts": scripts.run, "streams": streams.run, "threads": threads.run,
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
@@ -197,7 +198,7 @@ def main():
     parser.add_argument("--rows", metavar="NAME,...",
                         help="run only these rows of collections, scripts, streams, threads, auto, model, undo, saving, "
                         "forwarding, transactions, pipelines, shipped, compare, misses, aging, neighbors, overload, "
-                        "commands, compression, held, cold or cold-scale; a name may be a pattern")
+                        "commands, pacing, compression, held, cold or cold-scale; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="number of rounds for each row")
     parser.add_argument("--seconds", type=float, help="duration of each measurement")
     parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick; "
@@ -211,8 +212,8 @@ def main():
                         f"{cold_scale.MEMORY_MIB}mb), which load ten times as much data, and for aging (default: "
                         f"{aging.MEMORY_MIB}mb)")
     parser.add_argument("--output", metavar="DIRECTORY", default=os.path.join(TOP, "build", "benchmark"),
-                        help="where compare, commands, misses, compression, aging and neighbors write raw results and "
-                        "charts (default: build/benchmark)")
+                        help="where compare, commands, misses, compression, aging, neighbors and pacing write raw results "
+                        "and charts (default: build/benchmark)")
     parser.add_argument("--profile", metavar="FILE",
                         help="profile Tarn with perf during the first run of the first row, and exit")
     group = parser.add_argument_group("threads (also named workers), auto, model")
@@ -220,7 +221,7 @@ def main():
                        help="thread counts to compare (default: 1,2,4 for threads; 1,auto for auto)")
     group.add_argument("--before", metavar="PROGRAM",
                        help="compare with this tarn-server in threads, access, undo, saving, forwarding, transactions, "
-                       "pipelines, aging, neighbors, compression and cold")
+                       "pipelines, aging, neighbors, pacing, compression and cold")
     misses_options.add_to(parser)
     compression_options.add_to(parser)
     options = parser.parse_args()
