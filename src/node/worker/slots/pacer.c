@@ -16,6 +16,7 @@
  * much slower on a virtual machine, and sched_yield() starves a nice thread on a busy one. */
 #define PROBE_PERIOD_NS 1500000
 #define PROBE_US 50
+#define PROBE_REST_US 50000 /* without probes, after a late wake-up */
 /* A sleeping thread looks for exemptions this often. */
 #define SLEEP_US_MAX 10000
 /* Requests count as arriving for this long. */
@@ -204,11 +205,18 @@ static void sleep_until(struct pacer *pacer, int64_t until_us) {
 static void end_thread_slice(struct pacer_account *account, int64_t now_us) {
     measure(account, now_us);
     const bool is_probe_due =
+        now_us >= account->resume_us &&
         account->began_cpu_ns % PROBE_PERIOD_NS + account->used_ns >= PROBE_PERIOD_NS;
     const int64_t resume_us = charge(account, now_us);
     if (resume_us > now_us || is_probe_due) {
         const int64_t earliest_us = clock_monotonic_us() + PROBE_US;
-        sleep_until(account->pacer, resume_us > earliest_us ? resume_us : earliest_us);
+        const int64_t until_us = resume_us > earliest_us ? resume_us : earliest_us;
+        sleep_until(account->pacer, until_us);
+        /* On a crowded machine each sleep is long, so probes would push the work below the floor. */
+        const int64_t woke_us = clock_monotonic_us();
+        if (woke_us - until_us > STALL_US) {
+            account->resume_us = woke_us + PROBE_REST_US;
+        }
     }
 }
 

@@ -33,7 +33,7 @@ struct pacer_account {
     int64_t began_cpu_ns; /* likewise */
     uint64_t switches;    /* the thread's context switches at the start of the slice */
     int64_t used_ns;      /* by the finished steps of the slice */
-    int64_t resume_us;    /* the end of the pause; 0: there is none */
+    int64_t resume_us;    /* when steps resume, or the probes of a thread; 0: now */
 };
 
 /* CGROUP_ROOT is as in base/io/control_group.h, and is borrowed. */
