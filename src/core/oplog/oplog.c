@@ -53,12 +53,16 @@ void oplog_tell_progress(struct oplog *oplog) {
 
 /* ---- appending ---- */
 
+/* Writing a larger frame takes milliseconds, in which the appending thread would serve no reads. */
+#define APPENDER_WRITE_BYTES_MAX ((uint64_t)4 * 1024 * 1024)
+
 /* Whether the file is idle, and the frame that was appended just now may go there at once. */
 static bool may_write_directly(const struct oplog *oplog, const struct held_frame *frame) {
     return oplog->pending.next == &frame->link && list_is_empty(&oplog->turns) &&
-           !oplog->is_writing && !oplog->is_syncing && !oplog->must_rebuild &&
-           !segment_is_full(oplog, frame->position) && direct_takes(oplog, frame) &&
-           !direct_must_wait(oplog, frame) && oplog->unsynced_bytes < OPLOG_UNSYNCED_BYTES_MAX &&
+           frame->bytes <= APPENDER_WRITE_BYTES_MAX && !oplog->is_writing && !oplog->is_syncing &&
+           !oplog->must_rebuild && !segment_is_full(oplog, frame->position) &&
+           direct_takes(oplog, frame) && !direct_must_wait(oplog, frame) &&
+           oplog->unsynced_bytes < OPLOG_UNSYNCED_BYTES_MAX &&
            atomic_load_explicit(&oplog->error, memory_order_relaxed) == 0;
 }
 
