@@ -31,7 +31,8 @@ START_TEST(sections_are_those_that_were_asked_for) {
     static const char *const defaults[] = {"Server",     "Clients", "Memory",      "Persistence",
                                            "Stats",      "CPU",     "Replication", "Modules",
                                            "Errorstats", "Cluster", "Keyspace",    "Hotkeys"};
-    static const char *const others[] = {"Commandstats", "Latencystats", "Waits", "Workers"};
+    static const char *const others[] = {"Commandstats", "Latencystats", "Waits", "Walstats",
+                                         "Workers"};
     char *text = info(client, "default");
     char *all = info(client, "everything");
     char *two = info(client, "cpu clients");
@@ -52,6 +53,27 @@ START_TEST(sections_are_those_that_were_asked_for) {
     free(all);
     free(two);
     EXPECT(client, "", "INFO no-such-section");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(walstats_show_which_commands_fill_the_wal) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET key value");
+    EXPECT(client, "value", "GET key");
+    EXPECT(client, "+OK", "MULTI");
+    EXPECT(client, "+QUEUED", "RENAME key renamed");
+    freeReplyObject(redisCommand(client, "EXEC"));
+    char *text = info(client, "walstats");
+    /* Each record counts 8 bytes, its key and its value. RENAME writes two records. */
+    ck_assert_msg(strstr(text, "walstat_set:bytes=16,") != NULL, "%s", text);
+    ck_assert_msg(strstr(text, "walstat_rename:bytes=31,") != NULL, "%s", text);
+    ck_assert_msg(strstr(text, "walstat_get") == NULL, "%s", text);
+    free(text);
+    EXPECT(client, "+OK", "CONFIG RESETSTAT");
+    EXPECT(client, "# Walstats\r\nwal_background_bytes:0\r\n", "INFO walstats");
     redisFree(client);
     server_stop(&server);
 }
@@ -236,6 +258,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         sections_are_those_that_were_asked_for,
+        walstats_show_which_commands_fill_the_wal,
         what_happened_on_all_workers_is_summed,
         each_worker_tells_of_its_ticks,
         the_latency_monitor_times_every_tick,

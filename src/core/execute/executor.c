@@ -8,6 +8,7 @@ void executor_init(struct executor *executor, const struct command_table *comman
         .statistics_count = command_table_count(commands),
         .clock_us = clock_us,
         .tracks_latency = true,
+        .log = {.counter = &executor->log.other_bytes, .commands = commands},
     };
     executor->statistics =
         memory_alloc_zeroed(executor->statistics_count * sizeof(struct command_statistics));
@@ -31,6 +32,22 @@ void executor_reset_statistics(struct executor *executor) {
     executor->environment.hits = 0;
     executor->environment.misses = 0;
     executor->corrections = (struct executor_corrections){0};
+    executor->log.other_bytes = 0;
+}
+
+void executor_select_log_counter(struct executor *executor, const struct command *row) {
+    struct log_counting *log = &executor->log;
+    uint16_t *hint = &log->hints[(uintptr_t)row / sizeof(*row) % EXECUTOR_LOG_HINTS];
+    log->row = row;
+    log->counter = &log->other_bytes;
+    for (size_t i = 0; row != NULL && i < executor->statistics_count; i++) {
+        const size_t number = i == 0 ? *hint : (*hint + i) % executor->statistics_count;
+        if (command_table_at(log->commands, number)->command == row) {
+            *hint = (uint16_t)number;
+            log->counter = &executor->statistics[number].log_bytes;
+            return;
+        }
+    }
 }
 
 /* As in Redis: a first word that is no word, or too long for one, stands for ERR. */

@@ -20,6 +20,7 @@
 #define EXECUTOR_EXACT_BELOW_US 1000
 #define EXECUTOR_ERROR_CODES_MAX 128
 #define EXECUTOR_ERROR_CODE_BYTES_MAX 32
+#define EXECUTOR_LOG_HINTS 64
 
 /* Corrections turn a cluster node's counters into its share of what clients have done:
  * node/worker/request/client_counts.h. */
@@ -49,6 +50,7 @@ struct command_statistics {
     struct histogram *durations_ns; /* NULL until first timed, or with latency-tracking off */
     uint64_t waits;                 /* a command that waits for two causes counts twice */
     uint64_t wait_us[WAIT_CAUSES];  /* not a part of duration_us */
+    uint64_t log_bytes;             /* about the size of its log records */
     struct command_corrections corrections;
 };
 
@@ -66,6 +68,15 @@ struct error_statistics {
     int64_t correction;
 };
 
+/* Finds the counter for a log record. A call knows its command's row, but not its number. */
+struct log_counting {
+    const struct command *row; /* that wrote the last record, or NULL */
+    uint64_t *counter;         /* of that row */
+    uint64_t other_bytes;      /* of records without a command, as for expiry and eviction */
+    const struct command_table *commands;
+    uint16_t hints[EXECUTOR_LOG_HINTS]; /* recent numbers, by the address of their rows */
+};
+
 struct executor {
     struct call_environment environment;
     struct command_statistics *statistics; /* by command number */
@@ -81,6 +92,7 @@ struct executor {
     int64_t (*clock_us)(void);
     struct wait_statistics waits[WAIT_CAUSES];
     struct executor_corrections corrections;
+    struct log_counting log;
 };
 
 void executor_init(struct executor *executor, const struct command_table *commands,
@@ -149,6 +161,18 @@ static inline int64_t executor_end(struct executor *executor, const struct comma
     }
     return LIKELY(timer->started_us == 0) ? 0
                                           : executor_count_duration(executor, statistics, timer);
+}
+
+/* The rare half of executor_count_log(): selects the counter of another row. */
+void executor_select_log_counter(struct executor *executor, const struct command *row);
+
+/* Counts a log record for the command that wrote it, which may be NULL. */
+static inline void executor_count_log(struct executor *executor, const struct command *row,
+                                      size_t size_bytes) {
+    if (UNLIKELY(row != executor->log.row)) {
+        executor_select_log_counter(executor, row);
+    }
+    *executor->log.counter += size_bytes;
 }
 
 /* An error reply was written, "-CODE ...": counts it. text is without the dash. */

@@ -52,6 +52,7 @@ static const struct section sections[] = {
     {"errorstats", "Errorstats", NULL, info_error_stats, TALLY_ERRORS, DEFAULT},
     {"latencystats", "Latencystats", NULL, info_latency_stats, TALLY_COMMANDS, 0},
     {"waits", "Waits", NULL, info_waits, TALLY_COMMANDS, 0},
+    {"walstats", "Walstats", NULL, info_wal_stats, TALLY_COMMANDS, 0},
     {"cluster", "Cluster", info_cluster, NULL, 0, DEFAULT | SURVEYED},
     {"forwarding", "Forwarding", NULL, info_forwarding, TALLY_FORWARDING, SURVEYED},
     {"labels", "Labels", info_labels, NULL, 0, 0},

@@ -61,6 +61,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
 void info_command_stats(struct buffer *info, struct server *server, const struct tally *tally);
 void info_latency_stats(struct buffer *info, struct server *server, const struct tally *tally);
 void info_error_stats(struct buffer *info, struct server *server, const struct tally *tally);
+void info_wal_stats(struct buffer *info, struct server *server, const struct tally *tally);
 void info_waits(struct buffer *info, struct server *server, const struct tally *tally);
 void info_threads(struct buffer *info, struct server *server);
 void info_workers(struct buffer *info, struct server *server);

@@ -88,6 +88,26 @@ void info_command_stats(struct buffer *text, struct server *server, const struct
     }
 }
 
+/* A line for each command that has written to this node's WAL, and one for the records of expiry,
+ * eviction and other background work. Under a stop. */
+void info_wal_stats(struct buffer *text, struct server *server, const struct tally *tally) {
+    const struct node *node = &server->node;
+    for (size_t i = 0; i < tally->commands_count; i++) {
+        const struct command_statistics *sum = tally->commands[i];
+        if (sum != NULL && sum->log_bytes != 0) {
+            buffer_format(text, "walstat_%s:bytes=%llu,bytes_per_call=%.2f\r\n",
+                          command_table_at(node->commands, i)->full_name,
+                          (unsigned long long)sum->log_bytes,
+                          memory_figures_ratio(sum->log_bytes, sum->calls));
+        }
+    }
+    uint64_t other_bytes = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        other_bytes += node->workers[i]->executor.log.other_bytes;
+    }
+    info_unsigned(text, "wal_background_bytes", other_bytes);
+}
+
 /* A line for each cause of waits, over all commands. Under a stop. */
 void info_waits(struct buffer *text, struct server *server, const struct tally *tally) {
     const struct node *node = &server->node;

@@ -54,6 +54,7 @@ void tally_add_statistics(struct command_statistics *sum, const struct command_s
     sum->rejected += one->rejected;
     sum->failed += one->failed;
     sum->waits += one->waits;
+    sum->log_bytes += one->log_bytes;
     for (int cause = 0; cause < WAIT_CAUSES; cause++) {
         sum->wait_us[cause] += one->wait_us[cause];
     }

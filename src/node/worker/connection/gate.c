@@ -16,12 +16,6 @@
 #include <errno.h>
 #include <string.h>
 
-/* A read may change something too: it lets go of what has expired. */
-bool gate_is_write(const struct call *call) {
-    return call->command != NULL &&
-           (call->command->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
-}
-
 /* Moves a connection's last write to the end of a WAL whose offsets may have changed. */
 static void rebase_last_change(const struct node *node, struct connection *connection) {
     const bool is_reported = connection->last_change == connection->standby.change &&

@@ -82,7 +82,10 @@ static inline void gate_forget_position(struct worker *worker) {
 
 /* The call is of a command that may write: a client that is told of an effect of others need not
  * know what became of it. */
-bool gate_is_write(const struct call *call);
+static inline bool gate_is_write(const struct call *call) {
+    return call->command != NULL &&
+           (call->command->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
+}
 
 /* Moves what was recorded into the log's open frame, before the worker releases its stores. */
 void gate_add(struct worker *worker);

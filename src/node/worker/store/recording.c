@@ -7,6 +7,9 @@
 
 #include <string.h>
 
+/* The usual size of a log record without its key, field and value. */
+#define RECORD_HEAD_BYTES 8
+
 /* Adds a log record with a very large value to the batch. The value's copy is a paged block. */
 static void write_paged(struct worker *worker, struct effect_record entry) {
     struct block *block = NULL;
@@ -20,16 +23,18 @@ static void write_paged(struct worker *worker, struct effect_record entry) {
     block_release(block);
 }
 
-/* Observes an effect on a primary: adds its log record to the worker's batch. */
+/* Observes an effect on a primary: adds its log record to the worker's batch, and counts it. */
 static void record(void *context, const struct call *call, const struct place *place,
                    const struct effect *effect) {
     struct worker *worker = context;
+    size_t size_bytes = effect->field.length + effect->value.length;
     if (worker->running != NULL && gate_is_write(call)) {
         worker->running->flags |= CONNECTION_HAS_WRITTEN | CONNECTION_WROTE;
-        worker->running->pacing.recent_bytes += effect->field.length + effect->value.length;
+        worker->running->pacing.recent_bytes += size_bytes;
     }
     struct effect_record entry = {.effect = *effect, .slot = EFFECT_NODE_SLOT};
     if (LIKELY(place != NULL)) {
+        size_bytes += place->key.length;
         entry.key = place->key;
         entry.database = place->database;
         entry.slot = place->slot;
@@ -40,6 +45,7 @@ static void record(void *context, const struct call *call, const struct place *p
     } else {
         gate_open_all(worker);
     }
+    executor_count_log(&worker->executor, call->command, RECORD_HEAD_BYTES + size_bytes);
     if (UNLIKELY(effect->value.length >= PACING_HEAVY_BYTES)) {
         worker->may_hold = true; /* The rest of this tick could fill the WAL. */
         if (effect->value.length >= PAGING_BUFFER_BYTES_MIN && effect->block == NULL) {
