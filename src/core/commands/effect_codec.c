@@ -267,9 +267,14 @@ static enum effect_replay_status replay_large_value(struct place *place,
     return EFFECT_REPLAY_DONE;
 }
 
+/* Replays value_restore. It decodes the value, unless the effect brings it as `content`. */
 static enum effect_replay_status replay_restore(struct place *place, const struct effect *effect) {
     if (effect->number < VALUE_ACCESS_NEW || effect->number > ENTRY_ACCESS_MAX) {
         return EFFECT_REPLAY_OUT_OF_RANGE;
+    }
+    if (effect->content != NULL) {
+        effect_apply(place, effect);
+        return EFFECT_REPLAY_DONE;
     }
     struct value_content content;
     switch ((effect->is_table ? value_decode_large : value_decode)(place->store, effect->value,

@@ -53,6 +53,13 @@ apply_to_slots(struct replay *replay, const struct effect_record *record, uint64
     return EFFECT_REPLAY_DONE;
 }
 
+/* Applies a value_restore, with its value if that was decoded ahead. */
+static enum effect_replay_status apply_decoded(const struct replay *replay,
+                                               struct effect_record record) {
+    record.effect.content = replay->decoded(replay->decoded_context, &record);
+    return effect_replay_to_store(replay->store, &record);
+}
+
 /* Applies the effect, unless it is for another store, or an image has it already. */
 static enum effect_replay_status apply(struct replay *replay, const struct effect_record *record,
                                        uint64_t position) {
@@ -70,7 +77,9 @@ static enum effect_replay_status apply(struct replay *replay, const struct effec
         if (UNLIKELY(replay->prepare != NULL)) {
             replay->prepare(replay->prepare_context, record);
         }
-        status = effect_replay_to_store(replay->store, record);
+        status = UNLIKELY(record->effect.kind == EFFECT_VALUE_RESTORE) && replay->decoded != NULL
+                     ? apply_decoded(replay, *record)
+                     : effect_replay_to_store(replay->store, record);
     }
     if (status == EFFECT_REPLAY_DONE && replay->applied != NULL) {
         replay->applied(replay->applied_context, record);

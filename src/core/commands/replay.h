@@ -14,6 +14,7 @@
 #include "core/store/store.h"
 
 struct effect_record;
+struct value_content;
 
 struct replay {
     struct store *store;
@@ -25,6 +26,9 @@ struct replay {
     /* Called before an effect on a slot is applied. May warm and spill values. Can be NULL. */
     void (*prepare)(void *context, const struct effect_record *record);
     void *prepare_context;
+    /* Returns the value of a value_restore if it was decoded ahead, or else NULL. Can be NULL. */
+    struct value_content *(*decoded)(void *context, const struct effect_record *record);
+    void *decoded_context;
     /* Told of each effect that was applied; NULL: nobody is. */
     void (*applied)(void *context, const struct effect_record *record);
     void *applied_context;

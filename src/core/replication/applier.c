@@ -1,14 +1,27 @@
 #include "core/replication/applier.h"
 
 #include "base/memory.h"
+#include "core/commands/effect_codec.h"
 #include "core/commands/replay.h"
 #include "core/store/change_journal.h"
 #include "core/store/cold/cold_arrivals.h"
 #include "core/store/image/image.h"
+#include "core/store/payload/decoding.h"
+#include "core/store/slot_memory.h"
 
 #include <string.h>
 
 #define BURY_ELEMENTS 1024
+
+/* A value that is decoded ahead of its record batch. */
+struct decoded {
+    struct list link;
+    const char *payload; /* its address identifies the log record */
+    uint16_t slot;
+    bool is_decoding;
+    struct decoding decoding;
+    struct value_content content; /* empty if the payload is invalid */
+};
 
 struct applier {
     struct replay replay;
@@ -16,7 +29,32 @@ struct applier {
     bool has_incoming;   /* images have come since the last frame */
     bool goes_to_disk;
     struct slot_set outdated; /* of the last applier_await(), and still with their old keys */
+    struct list decoded;      /* in the order of their records */
 };
+
+/* Frees a decoded value, and whatever no key has taken of it. */
+static void decoded_free(struct store *store, struct decoded *decoded) {
+    store_charge(store, decoded->slot);
+    if (decoded->is_decoding) {
+        decoding_drop(&decoded->decoding);
+    }
+    value_content_free(store, &decoded->content);
+    list_remove(&decoded->link);
+    memory_free(decoded);
+}
+
+/* Returns the record's value if it was decoded ahead. Frees the values of earlier records. */
+static struct value_content *find_decoded(void *context, const struct effect_record *record) {
+    struct applier *applier = context;
+    while (applier_has_large_value(record) && !list_is_empty(&applier->decoded)) {
+        struct decoded *decoded = LIST_ENTRY(applier->decoded.next, struct decoded, link);
+        if (decoded->payload == record->effect.value.bytes) {
+            return decoded->content.kind == ENTRY_KINDS ? NULL : &decoded->content;
+        }
+        decoded_free(applier->replay.store, decoded);
+    }
+    return NULL;
+}
 
 static uint64_t image_position(const void *context, uint16_t slot) {
     const struct applier *applier = context;
@@ -30,12 +68,16 @@ struct applier *applier_new(struct store *store) {
         .store = store,
         .image_position = image_position,
         .context = applier,
+        .decoded = find_decoded,
+        .decoded_context = applier,
     };
+    list_init(&applier->decoded);
     return applier;
 }
 
 void applier_free(struct applier *applier) {
     if (applier != NULL) {
+        applier_drop_decoded(applier);
         memory_free(applier->positions);
         memory_free(applier);
     }
@@ -166,6 +208,43 @@ void applier_slot(struct applier *applier, uint16_t slot, uint64_t position) {
     applier->positions[slot - store->slot_first] = position;
     if (applier->replay.images_end < position) {
         applier->replay.images_end = position;
+    }
+}
+
+bool applier_has_large_value(const struct effect_record *record) {
+    const struct effect *effect = &record->effect;
+    return effect->kind == EFFECT_VALUE_RESTORE && effect->value.length >= DECODING_STEP_WORK &&
+           value_decode_has_steps(effect->value);
+}
+
+bool applier_decode_step(struct applier *applier, const struct effect_record *record) {
+    struct store *store = applier->replay.store;
+    const struct effect *effect = &record->effect;
+    ASSERT(store_owns(store, record->slot));
+    store_charge(store, record->slot);
+    struct decoded *decoded = list_is_empty(&applier->decoded)
+                                  ? NULL
+                                  : LIST_ENTRY(applier->decoded.previous, struct decoded, link);
+    if (decoded == NULL || decoded->payload != effect->value.bytes) {
+        decoded = memory_alloc(sizeof(*decoded));
+        *decoded = (struct decoded){.payload = effect->value.bytes,
+                                    .slot = record->slot,
+                                    .is_decoding = true,
+                                    .content = VALUE_CONTENT_EMPTY};
+        list_push_back(&applier->decoded, &decoded->link);
+        value_decode_begin_as(store, effect->value, effect->is_table, &decoded->decoding);
+    }
+    if (decoded->is_decoding && decoding_step(&decoded->decoding)) {
+        decoded->is_decoding = false;
+        decoding_finish(&decoded->decoding, &decoded->content);
+    }
+    return !decoded->is_decoding;
+}
+
+void applier_drop_decoded(struct applier *applier) {
+    while (!list_is_empty(&applier->decoded)) {
+        decoded_free(applier->replay.store,
+                     LIST_ENTRY(applier->decoded.next, struct decoded, link));
     }
 }
 

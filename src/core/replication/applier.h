@@ -47,6 +47,16 @@ void applier_discard_outdated(struct applier *applier, const struct applier_disc
 /* The slot's image is whole, and takes its place: it holds what the log does before the
  * position. */
 void applier_slot(struct applier *applier, uint16_t slot, uint64_t position);
+
+/* Whether a log record has a value that takes several steps to decode. Any thread. */
+bool applier_has_large_value(const struct effect_record *record);
+/* Decodes a bounded part of such a value for the store, ahead of its record batch. Returns true
+ * when the record needs no further step. The record's bytes must stay in place until
+ * applier_drop_decoded(). An invalid value is reported when its batch is applied. */
+bool applier_decode_step(struct applier *applier, const struct effect_record *record);
+/* Frees the values that were decoded ahead and have not been applied. */
+void applier_drop_decoded(struct applier *applier);
+
 /* False: a sentence is appended to the report. */
 bool applier_frame(struct applier *applier, uint64_t position, struct span content,
                    struct buffer *report);

@@ -35,6 +35,12 @@ struct decoding {
     void *own;        /* from memory_alloc(), or NULL */
 };
 
+/* Whether value_decode_begin() would begin. Any thread. */
+bool value_decode_has_steps(struct span payload);
+/* Begins to decode such a payload. With `wants_large`, the result is that of value_decode_large(). */
+void value_decode_begin_as(struct store *store, struct span payload, bool wants_large,
+                           struct decoding *decoding);
+
 /* For codecs: takes a count from decoding->left. So many elements follow. */
 void decoding_count(struct decoding *decoding, decoding_read *read);
 

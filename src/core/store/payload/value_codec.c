@@ -696,6 +696,16 @@ bool value_decode_begin(struct store *store, struct span payload, struct decodin
     return has_steps;
 }
 
+bool value_decode_has_steps(struct span payload) {
+    return find_payload_type(payload, RDB_VERSION_8_8)->begin != NULL;
+}
+
+void value_decode_begin_as(struct store *store, struct span payload, bool wants_large,
+                           struct decoding *decoding) {
+    ASSERT(value_decode_has_steps(payload));
+    begin_steps(store, payload, wants_large, decoding);
+}
+
 /* Decodes the whole payload with the decoder of its type. */
 static enum value_decode_status decode(struct store *store, struct span payload,
                                        struct value_content *content) {

@@ -44,6 +44,7 @@ struct part {
     bool is_joint;
     bool needs_stop;       /* it is joint, and has effects of node scope */
     bool fetches;          /* it is joint, and has effects that may build on cold values */
+    bool decodes;          /* it is joint, and has large values that are decoded ahead */
     bool swaps_databases;  /* it has a SWAPDB */
     atomic_uint remaining; /* workers that have not taken it yet */
     uint64_t workers;      /* bits: whom it concerns */
@@ -51,6 +52,9 @@ struct part {
     uint64_t end;          /* position behind its frames */
     struct buffer bytes;   /* frames, an image chunk, a set of slots, message_slots, or one
                             * and its image */
+    /* How far decoding has come: the frames that it has begun, and the rest of the last one. */
+    size_t decoded_bytes;
+    struct span undecoded;
 };
 
 /* One store's parts, oldest first: the link's thread puts, and a worker that has the store
@@ -384,6 +388,7 @@ struct concern {
     bool is_joint;    /* a group concerns several */
     bool is_of_node;  /* an effect does */
     bool fetches;     /* an effect may build on a cold value */
+    bool decodes;     /* an effect has a large value */
     bool swaps_databases;
 };
 
@@ -400,6 +405,8 @@ static bool frame_concerns(const struct node *node, struct span content, struct 
         concern->workers |= bits;
         concern->is_of_node |= is_of_all;
         concern->fetches |= has_cold && effect_needs_value(record.effect.kind);
+        concern->decodes |=
+            record.effect.kind == EFFECT_VALUE_RESTORE && applier_has_large_value(&record);
         concern->swaps_databases |= record.effect.kind == EFFECT_DATABASE_SWAP;
         concern->is_joint = concern->is_joint || (group & (group - 1)) != 0;
     }
@@ -440,7 +447,9 @@ bool applying_frame(struct applying *applying, const struct message_frame *frame
     part->workers |= concern.workers;
     part->fetches |= concern.fetches;
     part->swaps_databases |= concern.swaps_databases;
-    part->is_joint |= concern.is_joint || concern.fetches || pushes_need_order(applying);
+    part->decodes |= concern.decodes;
+    part->is_joint |=
+        concern.is_joint || concern.fetches || concern.decodes || pushes_need_order(applying);
     part->needs_stop |= concern.is_joint && concern.is_of_node;
     char *head = buffer_reserve(&part->bytes, FRAME_HEAD_BYTES);
     bytes_store_u64(head, frame->position);
@@ -871,13 +880,55 @@ static bool has_fetching_part(const struct lane *lane) {
 struct draining {
     struct worker *worker; /* whose thread runs; NULL: the drain must not leave a part waiting */
     bool is_stopped;       /* all workers stand still. Otherwise `worker` has locked all stores */
-    bool waits;            /* a part was left because of the disk */
+    bool waits;            /* a part was left because of the disk, or to be decoded */
 };
 
-/* Makes room for a part, and has its cold values read. False: the part has to wait. */
-static bool prepare(struct applying *applying, struct draining *draining, const struct part *part) {
+/* Takes one step of decoding the part's next large value. Returns false if none is left. All stores
+ * are usable. */
+static bool decode_step(struct applying *applying, struct part *part) {
+    while (part->undecoded.length != 0 || part->decoded_bytes < part->bytes.length) {
+        if (part->undecoded.length == 0) {
+            struct span frames = span_of(part->bytes.bytes + part->decoded_bytes,
+                                         part->bytes.length - part->decoded_bytes);
+            part->undecoded = next_frame(&frames);
+            part->decoded_bytes = part->bytes.length - frames.length;
+            continue;
+        }
+        struct span rest = part->undecoded;
+        struct effect_record record;
+        const enum effect_read_status status = effect_read(&rest, &record);
+        ASSERT(status == EFFECT_READ_DONE); /* frame_concerns() has read it. */
+        if (applier_has_large_value(&record)) {
+            struct lane *lane = &applying->lanes[applying->node->keyspace->owners[record.slot]];
+            part->undecoded = applier_decode_step(lane->applier, &record) ? rest : part->undecoded;
+            return true;
+        }
+        part->undecoded = rest;
+    }
+    return false;
+}
+
+/* Decodes the part's large values: one step in each tick, or all if the drain cannot wait. Returns
+ * false if the part has to wait for the next tick. */
+static bool decode_values(struct applying *applying, struct draining *draining, struct part *part) {
+    while (part->decodes && decode_step(applying, part)) {
+        if (draining->worker != NULL) {
+            draining->waits = true;
+            worker_ask_chores(applying->node->workers[0]);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Makes room for a part, decodes its large values, and has its cold values read. False: the part
+ * has to wait. */
+static bool prepare(struct applying *applying, struct draining *draining, struct part *part) {
     if (draining->worker != NULL && !make_room(applying, draining->worker, part)) {
         draining->waits = true;
+        return false;
+    }
+    if (!decode_values(applying, draining, part)) {
         return false;
     }
     if (!part->fetches) {
@@ -900,6 +951,7 @@ static void take_joint(struct applying *applying, struct part *joint) {
     take_frames(applying, applying->lanes, count, joint);
     for (uint32_t i = 0; i < count; i++) {
         ASSERT(lane_next(&applying->lanes[i]) == joint);
+        applier_drop_decoded(applying->lanes[i].applier);
         pass(applying, &applying->lanes[i], joint);
     }
 }

@@ -20,6 +20,9 @@
  * Otherwise a store that waits would fall behind the frontier, and a reader would have to apply its
  * parts with blocking reads.
  *
+ * A large collection, as RENAME or COPY logs it, is decoded over several ticks before its part
+ * begins. Such a part is joint for the same reason. Clients read the earlier state meanwhile.
+ *
  * Small frames that come together are one part: applying_flush() hands it over.
  *
  * A frame or image that does not fit the data is left half done, and its slots are suspect: who has

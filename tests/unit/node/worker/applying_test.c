@@ -4,6 +4,7 @@
 #include "core/commands/effect_codec.h"
 #include "core/oplog/segment.h"
 #include "core/store/image/cut.h"
+#include "core/store/payload/decoding.h"
 #include "core/store/value.h"
 #include "node/worker/state/node.h"
 #include "node/worker/tick/tick.h"
@@ -410,6 +411,87 @@ START_TEST(a_stop_finds_all_that_was_handed_over_in_the_data) {
 }
 END_TEST
 
+#define LARGE_MEMBERS 20000
+
+/* Hands over one frame that sets "a" to 1, and gives "b" and "c" large sets. */
+static void hand_over_large_values(struct bench *bench, size_t missing_bytes) {
+    struct buffer payload = BUFFER_EMPTY;
+    buffer_append_byte(&payload, RDB_TYPE_SET);
+    rdb_length_append(&payload, LARGE_MEMBERS);
+    for (int i = 0; i < LARGE_MEMBERS; i++) {
+        char member[32];
+        snprintf(member, sizeof(member), "member:%d", i);
+        rdb_string_append(&payload, span_of_string(member), false);
+    }
+    struct effect effect = {.kind = EFFECT_VALUE_RESTORE,
+                            .is_table = true,
+                            .value = buffer_span(&payload),
+                            .number = VALUE_ACCESS_NEW,
+                            .expiry_ms = ENTRY_NO_EXPIRY};
+    add_number(bench, "a", 1, false);
+    add(bench, &effect, "b", true);
+    effect.value.length -= missing_bytes;
+    add(bench, &effect, "c", true);
+    ck_assert(hand_over(bench));
+    applying_flush(bench->applying);
+    buffer_free(&payload);
+}
+
+static size_t elements_of(const struct bench *bench, const char *name) {
+    const struct span key = span_of_string(name);
+    const struct store *store = keyspace_store(bench->workers->node.keyspace, slot_of_key(key));
+    const struct table_cell *cell =
+        store_find(store, 0, slot_of_key(key), store_hash(store, key), key);
+    return cell == NULL ? 0 : value_elements(table_cell_element(*cell));
+}
+
+START_TEST(large_values_are_decoded_in_steps_before_their_frame_begins) {
+    struct bench bench;
+    bench_new(&bench, WORKERS);
+    hand_over_large_values(&bench, 0);
+    add_number(&bench, "d", 1, false);
+    ck_assert(hand_over(&bench));
+    applying_flush(bench.applying);
+    const struct store *store =
+        keyspace_store(bench.workers->node.keyspace, slot_of_key(span_of_string("b")));
+    size_t ticks = 0;
+    uint64_t table_steps = 0;
+    for (; number_of(&bench, "a") == -1; ticks++) {
+        ck_assert_uint_eq(elements_of(&bench, "b") + elements_of(&bench, "c"), 0);
+        ck_assert_int_eq(number_of(&bench, "d"), -1);
+        table_steps = store->table_steps;
+        for (uint32_t i = 0; i < WORKERS; i++) {
+            workers_tick(bench.workers, i);
+        }
+    }
+    ck_assert_uint_ge(ticks, DECODING_ELEMENT_WORK * 2 * LARGE_MEMBERS / DECODING_STEP_WORK);
+    ck_assert_uint_eq(store->table_steps, table_steps); /* The frame has decoded nothing again. */
+    ck_assert_uint_eq(elements_of(&bench, "b"), LARGE_MEMBERS);
+    ck_assert_uint_eq(elements_of(&bench, "c"), LARGE_MEMBERS);
+    bench_free(&bench);
+}
+END_TEST
+
+START_TEST(a_drain_finishes_the_decoding_and_a_corrupt_value_is_reported) {
+    struct bench bench;
+    struct slot_set suspects = {{0}};
+    struct buffer report = BUFFER_EMPTY;
+    bench_new(&bench, 1);
+    hand_over_large_values(&bench, 1);
+    workers_tick(bench.workers, 0);
+    ck_assert_int_eq(number_of(&bench, "a"), -1);
+    ck_assert_uint_eq(applying_drain(&bench.workers->node), bench.end);
+    ck_assert_uint_eq(elements_of(&bench, "b"), LARGE_MEMBERS);
+    ck_assert(applying_take_failure(bench.applying, &suspects, &report));
+    ck_assert(slot_set_has(&suspects, slot_of_key(span_of_string("c"))));
+    /* The node ends in the middle of the next decoding. */
+    hand_over_large_values(&bench, 0);
+    workers_tick(bench.workers, 0);
+    buffer_free(&report);
+    bench_free(&bench);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         what_stands_in_frames_comes_into_the_data_of_all_workers,
@@ -422,6 +504,8 @@ int main(void) {
         no_more_is_under_way_than_there_is_room_for,
         ticks_are_short_unless_the_replica_lags,
         a_stop_finds_all_that_was_handed_over_in_the_data,
+        large_values_are_decoded_in_steps_before_their_frame_begins,
+        a_drain_finishes_the_decoding_and_a_corrupt_value_is_reported,
     };
     return unit_run(unit_suite("applying", tests, UNIT_COUNT(tests)));
 }
