@@ -56,6 +56,9 @@ struct sequence sequence_hold(const struct sequence *sequence) {
     return *sequence;
 }
 
+/* A node is fetched into the cache this many siblings before it is freed. */
+#define FREE_AHEAD_NODES 4
+
 /* The last leaf, or the last node that others refer to as well, goes; and nodes above that have
  * become empty. */
 static void free_last(struct sequence *sequence, const struct sequence_context *context,
@@ -65,6 +68,9 @@ static void free_last(struct sequence *sequence, const struct sequence_context *
     struct sequence_node *node = sequence->root;
     while (node->references == 1 && node->level != 0) {
         path[depth++] = node;
+        if (node->count > FREE_AHEAD_NODES) {
+            __builtin_prefetch(node_children(node)[node->count - 1 - FREE_AHEAD_NODES].node, 1);
+        }
         node = node_children(node)[node->count - 1].node;
     }
     size_t freed = node->references == 1 ? node->count : 1;

@@ -23,6 +23,8 @@
 #include "base/hash/sha1.h"
 #include "core/store/store.h"
 
+struct cloning;
+
 typedef void element_visit(struct span name, struct span value, void *context);
 
 #define ELEMENT_SCRATCH_BYTES 32
@@ -122,6 +124,8 @@ struct type {
     /* ---- large collections ---- */
     /* Bytes beyond the entry; samples as for value_memory_bytes(). */
     size_t (*memory_bytes)(const struct store *store, const struct entry *entry, size_t samples);
+    /* Adds the next piece of the entry to its clone (cloning.h). NULL: `walk` and `add` do that. */
+    void (*clone)(struct cloning *cloning, const struct entry *entry);
     /* Frees about so many elements, which it counts down to 0. True: all has gone. */
     bool (*free)(struct store *store, void *large, size_t *elements);
     /* Relocates the parts of *large, and finally *large itself (base/relocation.h). Positions of

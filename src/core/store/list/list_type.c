@@ -61,6 +61,7 @@ const struct type list_type = {
     .features = FEATURES_COLLECTIONS,
     .image_kind = 7,
     .memory_bytes = list_value_memory_bytes,
+    .clone = list_value_clone,
     .free = list_value_free,
     .relocate = list_value_relocate,
     .table = table,

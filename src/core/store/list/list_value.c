@@ -2,7 +2,9 @@
 
 #include "base/memory.h"
 #include "base/relocation.h"
+#include "base/structures/sequence_clone.h"
 #include "base/varint.h"
+#include "core/store/cloning.h"
 #include "core/store/entry_pack.h"
 #include "core/store/image/cut.h"
 #include "core/store/type.h"
@@ -363,6 +365,17 @@ size_t list_value_memory_bytes(const struct store *store, const struct entry *en
     return is_pack(entry) ? 0
                           : heap_class_bytes(sizeof(struct sequence)) +
                                 sequence_memory_bytes(sequence_of(entry), samples);
+}
+
+/* Copying a leaf takes a fraction of the time that adding its elements would. */
+#define CLONED_BYTES_PER_WORK 8
+
+void list_value_clone(struct cloning *cloning, const struct entry *entry) {
+    const struct sequence_context context = context_of(cloning->builder.store);
+    const struct sequence *source = sequence_of(entry);
+    struct sequence *clone = sequence_of(table_cell_element(cloning->builder.cell));
+    cloning->work += sequence_clone_leaves(clone, &context, source) / CLONED_BYTES_PER_WORK;
+    cloning->position = clone->count < source->count ? clone->count : 0;
 }
 
 bool list_value_free(struct store *store, void *large, size_t *elements) {

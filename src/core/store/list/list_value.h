@@ -76,6 +76,7 @@ uint64_t list_value_walk(const struct entry *entry, uint64_t position, element_v
                          void *context);
 size_t list_value_memory_bytes(const struct store *store, const struct entry *entry,
                                size_t samples);
+void list_value_clone(struct cloning *cloning, const struct entry *entry);
 bool list_value_free(struct store *store, void *large, size_t *elements);
 bool list_value_relocate(struct store *store, void **large, struct relocation *relocation);
 void *list_value_hold(struct store *store, const struct entry *entry);

@@ -1,6 +1,7 @@
 #include "core/store/stream/stream_type.h"
 
 #include "base/varint.h"
+#include "core/store/cloning.h"
 #include "core/store/features.h"
 #include "core/store/image/debug_digest.h"
 #include "core/store/stream/stream_codec.h"
@@ -349,6 +350,14 @@ static bool add(struct store *store, struct table_cell *cell, struct span name, 
     return true;
 }
 
+/* The clone gets the same runs as the source, so that XTRIM with "~" treats both alike. */
+static void clone_piece(struct cloning *cloning, const struct entry *entry) {
+    if (cloning->position < runs_length(&stream_of(entry)->entries)) {
+        stream_end_run(stream_of(table_cell_element(cloning->builder.cell)));
+    }
+    cloning_add_piece(cloning, entry);
+}
+
 /* ---- the row ---- */
 
 static const char *encoding(const struct entry *entry) {
@@ -451,6 +460,7 @@ const struct type stream_type = {
     .features = FEATURES_COLLECTIONS,
     .image_kind = 13,
     .memory_bytes = stream_value_memory_bytes,
+    .clone = clone_piece,
     .free = stream_value_free,
     .relocate = stream_value_relocate,
     .table = table,
