@@ -22,6 +22,7 @@
 struct call;
 struct call_waiting;
 struct command;
+struct copying;
 struct long_read;
 struct read_limits;
 struct restoring;
@@ -146,7 +147,11 @@ struct call {
     const struct call_steps *steps; /* or NULL: call_reach() */
     struct gather *gather;          /* of a COMMAND_GATHERS command, else NULL */
     struct call_waiting *waiting;   /* of a COMMAND_BLOCKING one that may wait, else NULL: wait.h */
-    struct restoring *restoring;    /* of a RESTORE that may run again, else NULL: restoring.h */
+    /* The state of a command that may run again, else NULL. */
+    union {
+        struct restoring *restoring; /* RULE_RESTORES: keyspace/restoring.h */
+        struct copying *copying;     /* RULE_COPIES_VALUE: keyspace/copying.h */
+    };
 };
 
 /* That time has come, for this call. */

@@ -72,6 +72,7 @@ enum command_rule {
     RULE_READS_LONG = 1 << 23,      /* a large reply is written in steps: long_read/long_read.h */
     RULE_COPIES_STRINGS = 1 << 24,  /* GET: only call_reply_string() reads its values */
     RULE_SKIPS_WAL = 1 << 25,       /* INFO: does not wait for the writes of other clients */
+    RULE_COPIES_VALUE = 1 << 26,    /* RENAME: a large value takes several runs: copying.h */
 };
 
 /* ACL categories beyond those that follow from flags and group. */

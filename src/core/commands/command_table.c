@@ -105,7 +105,8 @@ static uint8_t first_key_of(const struct command *command) {
 static bool is_plain(const struct command *command) {
     const unsigned special = COMMAND_GATHERS | COMMAND_WAITS | COMMAND_BLOCKING | COMMAND_PROTECTED;
     return first_key_of(command) != 0 && command->session == NULL &&
-           (command->flags & special) == 0 && (command->rules & RULE_RESTORES) == 0;
+           (command->flags & special) == 0 &&
+           (command->rules & (RULE_RESTORES | RULE_COPIES_VALUE)) == 0;
 }
 
 /* Adds the command and its subcommands, with the facts that each request needs of a row. */

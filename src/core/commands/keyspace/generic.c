@@ -1,12 +1,13 @@
 #include "core/commands/keyspace/generic.h"
 
-#include "base/paging.h"
 #include "core/commands/arguments.h"
+#include "core/commands/keyspace/copying.h"
 #include "core/commands/keyspace/keys.h"
 #include "core/commands/note.h"
 #include "core/commands/result_size.h"
 #include "core/commands/value_needs.h"
 #include "core/store/cold/cold.h"
+#include "core/store/hash/shaped_hash.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/shadow_cache.h"
 
@@ -87,19 +88,16 @@ static void notify_in(struct call *call, uint32_t database, enum event event, st
     call->database = before;
 }
 
-/* So many elements tell how much room all take. */
-#define SAMPLED_ELEMENTS 64
-
 /* What goes to the target, in place of what is there, with its expiry. */
 struct carriage {
-    const struct entry *entry;
-    struct place *source; /* the entry's, when its store can give the value away; NULL: a copy */
+    struct place *source;
     struct place *target;
+    enum copying_kind kind;
     enum event event;
 };
 
 static void carry_string(struct call *call, const struct carriage *carriage) {
-    const struct entry *entry = carriage->entry;
+    const struct entry *entry = place_entry(carriage->source);
     char scratch[NUMBER_TEXT_BYTES_MAX];
     enum entry_kind kind = entry_kind(entry);
     call_emit(call, carriage->target,
@@ -114,43 +112,83 @@ static void carry_string(struct call *call, const struct carriage *carriage) {
               });
 }
 
-/* A collection that is given away is written only for the log. */
-static void carry_collection(struct call *call, const struct carriage *carriage) {
-    const struct entry *entry = carriage->entry;
-    struct buffer payload = BUFFER_EMPTY;
-    if (carriage->source == NULL || call_is_observed(call)) {
-        struct paging paging = PAGING_OF_BUFFERS;
-        paging_begin(&paging);
-        /* About what it takes where it is: a payload that grows is copied again and again. */
-        buffer_reserve(&payload,
-                       value_memory_bytes(carriage->target->store, entry, SAMPLED_ELEMENTS));
-        value_encode(entry, false, &payload);
-        paging_end(&paging);
+/* Puts a collection at the target. A large one has been prepared by `copying`. For a pack, that is
+ * NULL, and its bytes are copied. Only a shape cannot leave its store, so it is decoded there. */
+static void carry_collection(struct call *call, const struct carriage *carriage,
+                             struct copying *copying) {
+    const struct entry *entry = place_entry(carriage->source);
+    struct buffer pack = BUFFER_EMPTY;
+    struct value_content content = VALUE_CONTENT_EMPTY;
+    struct effect effect = {
+        .kind = EFFECT_VALUE_RESTORE,
+        .event = carriage->event,
+        .content = &content,
+        .number = VALUE_ACCESS_NEW,
+        .expiry_ms = entry_expiry(entry),
+    };
+    if (copying != NULL) {
+        effect.is_table = true;
+        effect.value = encoding_payload(&copying->payload);
+        effect.block = copying->payload.block;
+        effect.content = &copying->clone.content;
+        effect.source = carriage->kind == COPYING_HANDS_OVER ? carriage->source : NULL;
+    } else {
+        const bool is_decoded =
+            entry_is_shaped_hash(entry) && carriage->source->store != carriage->target->store;
+        if (is_decoded || call_is_observed(call)) {
+            value_encode(entry, false, &pack);
+            effect.value = buffer_span(&pack);
+        }
+        if (!is_decoded) {
+            content = value_content_take(carriage->source);
+        }
     }
-    call_emit(call, carriage->target,
-              &(struct effect){
-                  .kind = EFFECT_VALUE_RESTORE,
-                  .event = carriage->event,
-                  .is_table = entry_kind_is_large(entry_kind(entry)),
-                  .value = buffer_span(&payload),
-                  .source = carriage->source,
-                  .number = VALUE_ACCESS_NEW,
-                  .expiry_ms = entry_expiry(entry),
-              });
-    buffer_free(&payload);
+    call_emit(call, carriage->target, &effect);
+    buffer_free(&pack);
 }
 
-static void carry(struct call *call, const struct carriage *carriage) {
+/* Replaces the target with the source's value. `copying` is as for carry_collection(). */
+static void replace_target(struct call *call, const struct carriage *carriage,
+                           struct copying *copying) {
     struct place *target = carriage->target;
-    if (target->cell != NULL) {
+    if (place_entry(target) != NULL) {
         call_emit(call, target, &(struct effect){.kind = EFFECT_KEY_DELETE});
     }
     call_notify(call, EVENT_NEW_ID, target->key);
-    if (value_type_of(carriage->entry) == VALUE_STRING) {
+    if (value_type_of(place_entry(carriage->source)) == VALUE_STRING) {
         carry_string(call, carriage);
     } else {
-        carry_collection(call, carriage);
+        carry_collection(call, carriage, copying);
     }
+}
+
+/* Continues to prepare a large collection, and replaces the target once that is done. */
+static bool carry_large(struct call *call, const struct carriage *carriage,
+                        struct copying *copying) {
+    const struct copying_plan plan = {
+        .kind = carriage->kind, .source = carriage->source, .target = carriage->target};
+    if (!copying_run(copying, call, &plan)) {
+        return false;
+    }
+    replace_target(call, carriage, copying);
+    return true;
+}
+
+/* Puts the source's value at the target. Returns false if nothing has changed, because the command
+ * has to run again or because the reply says that memory is lacking. */
+static bool carry(struct call *call, const struct carriage *carriage) {
+    if (!entry_kind_is_large(entry_kind(place_entry(carriage->source)))) {
+        replace_target(call, carriage, NULL);
+        return true;
+    }
+    if (call->copying != NULL) {
+        return carry_large(call, carriage, call->copying);
+    }
+    struct copying at_once;
+    copying_init(&at_once);
+    const bool is_done = carry_large(call, carriage, &at_once);
+    copying_end(&at_once);
+    return is_done;
 }
 
 /* ---- RENAME ---- */
@@ -173,31 +211,21 @@ static bool can_hand_over(const struct place *source, const struct store *target
     return source->store == target && target->slot_bytes == NULL;
 }
 
-/* Whether there is memory for the copy that a rename may make. If not, the reply says so. */
-static bool may_rename(struct call *call, struct place *source, const struct place *target) {
-    const struct entry *entry = place_entry(source);
-    return target->slot == source->slot || can_hand_over(source, target->store) ||
-           !entry_kind_is_large(entry_kind(entry)) ||
-           result_size_check(call, value_memory_bytes(source->store, entry, 0), true);
-}
-
-/* Puts the value under the new name, and deletes the old one. */
-static void rename_over_slots(struct call *call, struct place *source, struct place *target) {
-    bool hands_over = can_hand_over(source, target->store);
-    const struct entry *entry = place_entry(source);
-    uint32_t access = entry_access(entry);
-    carry(call, &(struct carriage){
-                    .entry = entry,
-                    .source = hands_over ? source : NULL,
-                    .target = target,
-                });
+/* Puts the value under the new name, and deletes the old one. Returns as carry(). */
+static bool rename_over_slots(struct call *call, struct place *source, struct place *target) {
+    const uint32_t access = entry_access(place_entry(source));
+    const enum copying_kind kind =
+        can_hand_over(source, target->store) ? COPYING_HANDS_OVER : COPYING_REPLACES;
+    if (!carry(call, &(struct carriage){.source = source, .target = target, .kind = kind})) {
+        return false;
+    }
     entry_set_access(place_entry(target), access);
     call_emit(call, source,
               &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_RENAME_FROM_ID});
+    return true;
 }
 
-/* Renames the key, unless the new name is taken and must not be. Returns false after an error
- * reply. */
+/* Renames the key, unless the new name is taken and must not be. Returns as carry(). */
 static bool rename_key(struct call *call, struct place *source, bool must_be_new,
                        bool *is_renamed) {
     struct place target;
@@ -205,15 +233,12 @@ static bool rename_key(struct call *call, struct place *source, bool must_be_new
     if (!*is_renamed) {
         return true;
     }
-    if (!may_rename(call, source, &target)) {
-        return false;
-    }
     struct replacement types = {.before = arguments_type_at(&target),
                                 .after = arguments_type_at(source)};
     if (source->slot == target.slot) {
         rename_in_slot(call, source, &target);
-    } else {
-        rename_over_slots(call, source, &target);
+    } else if (!rename_over_slots(call, source, &target)) {
+        return false;
     }
     call_notify(call, EVENT_RENAME_TO_ID, target.key);
     arguments_notify_replaced(call, target.key, types);
@@ -221,7 +246,8 @@ static bool rename_key(struct call *call, struct place *source, bool must_be_new
     return true;
 }
 
-/* Sets whether the key has the new name now. Returns false after an error reply. */
+/* Sets whether the key has the new name now. Returns false after an error reply, or if the
+ * command has to run again. */
 static bool rename_or_refuse(struct call *call, bool must_be_new, bool *is_renamed) {
     struct place source;
     if (keys_write(call, call->args[1], &source) == NULL) {
@@ -302,31 +328,33 @@ static void reply_same_object(struct call *call) {
     reply_error(call->reply, "ERR source and destination objects are the same");
 }
 
-/* Whether there is memory for a copy of the value. If not, the reply says so. A large string
- * is shared instead. All elements are measured, because a sample can be far off either way. */
-static bool may_copy(struct call *call, const struct entry *source) {
-    const struct store *store = call_store(call, slot_of_key(call->args[1]));
-    return value_type_of(source) == VALUE_STRING ||
-           result_size_check(call, value_memory_bytes(store, source, 0), false);
+/* Whether there is memory for a copy of a pack. If not, the reply says so. A large string is
+ * shared instead, and a large collection is checked while it is prepared. */
+static bool may_copy(struct call *call, struct place *source) {
+    const struct entry *entry = place_entry(source);
+    return value_type_of(entry) == VALUE_STRING || entry_kind_is_large(entry_kind(entry)) ||
+           result_size_check(call, value_memory_bytes(source->store, entry, 0), false);
 }
 
-/* Copies the key if the options allow it, and replies. */
+/* Copies the key if the options allow it, and replies, unless the command has to run again. */
 static void copy_key(struct call *call, const struct copy_options *options) {
-    struct entry *source = call_read(call, call->args[1]);
-    if (source == NULL) {
+    struct place source;
+    if (call_read(call, call->args[1]) == NULL) {
         reply_integer(call->reply, 0);
         return;
     }
+    call_place(call, call->args[1], &source);
     uint32_t before = enter_database(call, options->database);
     struct place target;
     bool is_free = keys_write(call, call->args[2], &target) == NULL;
-    /* An expired target has been let go: that moves no entry. */
+    struct replacement types = {.before = arguments_type_at(&target)};
     if (!is_free && !options->replaces) {
         reply_integer(call->reply, 0);
-    } else if (may_copy(call, source)) {
-        struct replacement types = {.before = arguments_type_at(&target)};
-        carry(call,
-              &(struct carriage){.entry = source, .target = &target, .event = EVENT_COPY_TO_ID});
+    } else if (may_copy(call, &source) &&
+               carry(call, &(struct carriage){.source = &source,
+                                              .target = &target,
+                                              .kind = COPYING_DUPLICATES,
+                                              .event = EVENT_COPY_TO_ID})) {
         types.after = arguments_type_at(&target);
         arguments_notify_replaced(call, target.key, types);
         call->changes = 1;
@@ -348,38 +376,47 @@ static void copy(struct call *call) {
 }
 
 /* Moves a key between a spread and a whole database by one effect in each. A move of the key's slot
- * carries only the effect in the spread database. */
-static void move_by_copy(struct call *call, struct place *source, struct place *target) {
+ * carries only the effect in the spread database. Returns as carry(). */
+static bool move_by_copy(struct call *call, struct place *source, struct place *target) {
     if (entry_is_cold(place_entry(source))) {
         cold_warm(source);
     }
-    const struct entry *entry = place_entry(source);
-    const uint32_t access = entry_access(entry);
+    const uint32_t access = entry_access(place_entry(source));
     const uint32_t before = enter_database(call, target->database);
-    carry(call, &(struct carriage){.entry = entry, .source = source, .target = target});
+    const bool is_done = carry(
+        call, &(struct carriage){.source = source, .target = target, .kind = COPYING_HANDS_OVER});
     call->database = before;
+    if (!is_done) {
+        return false;
+    }
     entry_set_access(place_entry(target), access);
     call_emit(call, source,
               &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_MOVE_FROM_ID});
     call->changes = 1;
+    return true;
 }
 
-/* Answers whether the key is in the other database now. */
-static bool move_key(struct call *call, uint32_t database) {
+/* Moves the key unless the other database has it, and replies, unless the command has to run
+ * again. */
+static void move_key(struct call *call, uint32_t database) {
     struct place source;
     if (keys_write(call, call->args[1], &source) == NULL) {
-        return false;
+        reply_integer(call->reply, 0);
+        return;
     }
     struct place target;
     uint32_t before = enter_database(call, database);
     bool is_free = keys_write(call, call->args[1], &target) == NULL;
     call->database = before;
     if (!is_free) {
-        return false;
+        reply_integer(call->reply, 0);
+        return;
     }
     const struct keyspace *keyspace = call->environment->keyspace;
     if (keyspace_keeps_whole(keyspace, database) != keyspace_keeps_whole(keyspace, before)) {
-        move_by_copy(call, &source, &target);
+        if (!move_by_copy(call, &source, &target)) {
+            return;
+        }
     } else {
         notify_in(call, database, EVENT_NEW_ID, call->args[1]);
         call_emit(call, &source,
@@ -391,7 +428,7 @@ static bool move_key(struct call *call, uint32_t database) {
                   });
     }
     notify_in(call, database, EVENT_MOVE_TO_ID, call->args[1]);
-    return true;
+    reply_integer(call->reply, 1);
 }
 
 /* Without a sharded database above 0, the cluster's own port refuses MOVE as Redis does. */
@@ -408,7 +445,7 @@ static void move(struct call *call) {
         reply_same_object(call);
         return;
     }
-    reply_integer(call->reply, move_key(call, database));
+    move_key(call, database);
 }
 
 /* ---- rows ---- */
@@ -427,6 +464,7 @@ const struct command generic_commands[] = {
         .name = "copy",
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
+        .rules = RULE_COPIES_VALUE,
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RO | KEY_ACCESS, .begin = 1, .step = 1},
                  {.flags = KEY_OW | KEY_UPDATE, .begin = 2, .step = 1}},
@@ -478,6 +516,7 @@ const struct command generic_commands[] = {
         .name = "move",
         .arity = 3,
         .flags = COMMAND_WRITE | COMMAND_FAST,
+        .rules = RULE_COPIES_VALUE,
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RW | KEY_ACCESS | KEY_UPDATE, .begin = 1, .step = 1}},
         .databases = {.first = 2},
@@ -494,6 +533,7 @@ const struct command generic_commands[] = {
         .name = "rename",
         .arity = 3,
         .flags = COMMAND_WRITE,
+        .rules = RULE_COPIES_VALUE,
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RW | KEY_ACCESS | KEY_DELETE, .begin = 1, .step = 1},
                  {.flags = KEY_OW | KEY_UPDATE, .begin = 2, .step = 1}},
@@ -510,6 +550,7 @@ const struct command generic_commands[] = {
         .name = "renamenx",
         .arity = 3,
         .flags = COMMAND_WRITE | COMMAND_FAST,
+        .rules = RULE_COPIES_VALUE,
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RW | KEY_ACCESS | KEY_DELETE, .begin = 1, .step = 1},
                  {.flags = KEY_OW | KEY_INSERT, .begin = 2, .step = 1}},

@@ -22,6 +22,7 @@
 #include "node/worker/request/key_holds.h"
 #include "node/worker/request/script_needs.h"
 #include "node/worker/slots/cutting.h"
+#include "node/worker/slots/long_copy.h"
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/state/cluster.h"
@@ -102,10 +103,12 @@ static enum admission for_client_eviction(const struct applicant *applicant) {
     return hold_if(client_eviction_is_urgent(applicant->worker), applicant, HOLD_MEMORY);
 }
 
-/* During an overflow, a pipeline waits until its client has read the earlier replies. */
+/* During an overflow, a pipeline waits until its client has read the earlier replies. A long
+ * copy goes on, because other clients may be waiting for its keys. */
 static enum admission for_unread_replies(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
-    return hold_if(worker->overflow.is_on && overflow_holds(worker, applicant->connection),
+    return hold_if(worker->overflow.is_on && !long_copy_has_begun(applicant->connection) &&
+                       overflow_holds(worker, applicant->connection),
                    applicant, HOLD_OUTPUT);
 }
 
@@ -670,14 +673,14 @@ static enum admission for_woken_write(const struct applicant *applicant) {
     return hold_if(writes && (worker->log_has_failed || has_made_way), applicant, HOLD_LOG_SPACE);
 }
 
-/* A write waits for a key that MIGRATE or a long RESTORE holds. */
+/* A write waits for a key that MIGRATE, a long RESTORE or a long copy holds. */
 static enum admission for_held_keys(const struct applicant *applicant) {
     const struct node *node = applicant->worker->node;
     const bool waits =
         key_holds_any(node) &&
         (applicant->context == WOKEN
              ? key_holds_has(node, applicant->command)
-             : meets_state(applicant) &&
+             : meets_state(applicant) && !long_copy_has_begun(applicant->connection) &&
                    key_holds_wait(node, applicant->connection, applicant->request) &&
                    !long_restore_has_begun(applicant->connection, applicant->request));
     return hold_if(waits, applicant, HOLD_KEY);

@@ -48,6 +48,7 @@ bool key_holds_add(struct node *node, struct key_hold *hold) {
     if (found == NULL) {
         list_push_back(&holds->buckets[hold->hash % KEY_HOLDS_BUCKETS], &hold->link);
         atomic_fetch_add(&holds->count, 1);
+        atomic_fetch_add(&holds->wide_count, !hold->is_narrow);
     }
     mutex_unlock(&holds->mutex);
     return is_ours;
@@ -59,6 +60,7 @@ void key_holds_remove(struct node *node, struct key_hold *hold) {
     if (list_is_linked(&hold->link)) {
         list_remove(&hold->link);
         atomic_fetch_sub(&holds->count, 1);
+        atomic_fetch_sub(&holds->wide_count, !hold->is_narrow);
         parking_wake(node, HOLD_KEY);
     }
     mutex_unlock(&holds->mutex);
@@ -80,12 +82,17 @@ bool key_holds_has_key(const struct node *node, struct span key) {
     return is_held;
 }
 
+/* Whether any hold is not narrow. */
+static bool has_wide(const struct node *node) {
+    return atomic_load(&node->key_holds->wide_count) != 0;
+}
+
 /* Scripts may write keys that they do not name, of any slot that this node serves. */
 static bool has_served(const struct node *node) {
     struct key_holds *holds = node->key_holds;
     const struct cluster *cluster = node->cluster;
-    if (cluster == NULL) {
-        return key_holds_any(node);
+    if (cluster == NULL || !has_wide(node)) {
+        return has_wide(node);
     }
     bool is_held = false;
     mutex_lock(&holds->mutex);
@@ -93,8 +100,8 @@ static bool has_served(const struct node *node) {
         LIST_FOR_EACH(link, &holds->buckets[i]) {
             const struct key_hold *hold = LIST_ENTRY(link, struct key_hold, link);
             const uint16_t slot = hold->is_unsharded ? SLOT_ANCHOR : slot_of_key(hold->key);
-            is_held |= map_slot_owner(cluster->map, slot) == cluster->myself ||
-                       cluster->map->slots[slot].importer == cluster->myself;
+            is_held |= !hold->is_narrow && (map_slot_owner(cluster->map, slot) == cluster->myself ||
+                                            cluster->map->slots[slot].importer == cluster->myself);
         }
     }
     mutex_unlock(&holds->mutex);
@@ -104,15 +111,17 @@ static bool has_served(const struct node *node) {
 /* Whether the command may use a held key. */
 static bool uses_held_key(const struct node *node, const struct queued_command *queued) {
     const struct command *command = queued->command->command;
-    if ((command->rules & RULE_RUNS_SCRIPT) != 0) {
-        return has_served(node);
+    const bool is_script = (command->rules & RULE_RUNS_SCRIPT) != 0;
+    if (is_script && has_served(node)) {
+        return true;
     }
     bool is_held = false;
     struct key_walk keys;
     for (key_walk_begin(&keys, queued); key_walk_next(&keys);) {
         is_held = is_held || key_holds_has_key(node, keys.key);
     }
-    return is_held || keys.is_unknown || (keys.count == 0 && command->keys[0].flags == 0);
+    return is_held || keys.is_unknown ||
+           (!is_script && keys.count == 0 && command->keys[0].flags == 0 && has_wide(node));
 }
 
 bool key_holds_has(const struct node *node, const struct queued_command *queued) {

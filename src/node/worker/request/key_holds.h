@@ -7,6 +7,9 @@
  * may write keys that it does not name, so it waits for all; in a cluster only for those of the
  * slots that it names. The end of any hold wakes all requests that wait for a key.
  *
+ * A *narrow* hold delays only the writes and scripts that name its key. Its holder must cope with
+ * changes by the others, as a long RENAME or COPY does.
+ *
  * Thread: any. A key is held with the lock of its store, or under a stop. So earlier commands are
  * done, and later ones see the hold.
  */
@@ -28,11 +31,13 @@ struct key_hold {
     struct span key;   /* stays the holder's */
     const void *owner; /* who holds it */
     bool is_unsharded; /* the key is in an unsharded database, so its slot is SLOT_ANCHOR */
+    bool is_narrow;
 };
 
 struct key_holds {
     struct mutex mutex;
     atomic_size_t count;
+    atomic_size_t wide_count; /* of the holds that are not narrow */
     struct list buckets[KEY_HOLDS_BUCKETS];
 };
 

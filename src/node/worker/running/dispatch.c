@@ -27,6 +27,7 @@
 #include "node/worker/running/stop_runner.h"
 #include "node/worker/running/waiter.h"
 #include "node/worker/slots/compacting.h"
+#include "node/worker/slots/long_copy.h"
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/slots/slot_load.h"
 #include "node/worker/state/cluster.h"
@@ -329,6 +330,51 @@ static enum dispatch_outcome run_restore(struct worker *worker, struct connectio
                                    .database = connection->database,
                                    .known = request,
                                    .written_bytes = reply_bytes(&connection->reply) - reply_before,
+                                   .duration_us = duration_us,
+                                   .weight = timer.weight});
+    return DISPATCH_DONE;
+}
+
+/* Runs RENAME, COPY or MOVE, which prepare a large value in several runs. Only the first run counts
+ * as an access to the keys. Only the last one counts as a command, with the time of all. */
+static enum dispatch_outcome run_copy(struct worker *worker, struct connection *connection,
+                                      const struct queued_command *command,
+                                      const struct request *request) {
+    struct executor *executor = &worker->executor;
+    const bool has_begun = long_copy_has_begun(connection);
+    const uint64_t hits = executor->environment.hits;
+    struct copying first;
+    struct call call = call_of(worker, connection, command);
+    call.first_key = request->first_key;
+    call.first_slot = request->first_slot;
+    call.first_hash = request->first_hash;
+    call.no_touch |= has_begun;
+    call.copying = long_copy_resume(worker, connection->requests, &first);
+    const size_t reply_before = reply_bytes(&connection->reply);
+    struct execution_timer timer =
+        executor_begin(executor, command->command, &connection->reply, has_begun);
+    executor_run(executor, &call);
+    if (call.copying->is_unfinished) {
+        const int64_t step_us = timer.started_us == 0 ? 0 : executor->clock_us() - timer.started_us;
+        executor->environment.hits = hits;
+        worker->work.command_us += schedule_command_us(&worker->schedule, step_us, 1);
+        worker->is_late = true;
+        long_copy_pause(worker, connection->requests, call.copying, step_us);
+        return hold_for(worker, HOLD_RESTORE);
+    }
+    timer.started_us -= long_copy_end(connection->requests, call.copying);
+    if (request_has_one_key(request)) {
+        gate_look(worker, connection, request->first_slot);
+    } else {
+        connection->flags |= CONNECTION_FOLLOWS;
+    }
+    const int64_t duration_us = finish(worker, connection, command, &timer);
+    slot_load_count(
+        worker, &(struct slot_run){.command = command,
+                                   .database = connection->database,
+                                   .known = request,
+                                   .written_bytes = reply_bytes(&connection->reply) - reply_before,
+                                   .is_timed = timer.started_us != 0,
                                    .duration_us = duration_us,
                                    .weight = timer.weight});
     return DISPATCH_DONE;
@@ -804,6 +850,9 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     if (UNLIKELY(long_restore_is_wanted(request))) {
         return run_restore(worker, connection, &command, request);
     }
+    if ((request->command->command->rules & RULE_COPIES_VALUE) != 0) {
+        return run_copy(worker, connection, &command, request);
+    }
     run(worker, connection, &command, request);
     return DISPATCH_DONE;
 }
@@ -844,6 +893,7 @@ __attribute__((noinline)) static enum dispatch_outcome turn_away(struct worker *
         };
         return outcomes[admission];
     }
+    long_copy_drop(long_copy_take(connection->requests));
     if (connection->face == FACE_TUNNEL) {
         remote_notify_answer(connection, mark);
     }

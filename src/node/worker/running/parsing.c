@@ -4,6 +4,7 @@
 #include "node/worker/connection/connection_input.h"
 #include "node/worker/connection/link_candidate.h"
 #include "node/worker/running/look_ahead.h"
+#include "node/worker/slots/long_copy.h"
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/state/worker.h"
 
@@ -35,6 +36,9 @@ static void request_list_clear(struct request_list *list) {
     if (UNLIKELY(list->restore != NULL)) {
         long_restore_drop(list->restore);
         list->restore = NULL;
+    }
+    if (UNLIKELY(list->copy != NULL)) {
+        long_copy_drop(long_copy_take(list));
     }
     if (list->count > 0 && list->items[list->count - 1].has_blocks) {
         for (uint32_t i = 0; i < list->items[list->count - 1].args_count; i++) {
@@ -72,6 +76,7 @@ struct request_list *worker_borrow_list(struct worker *worker) {
     list->spans = NULL;
     list->blocks = NULL;
     list->restore = NULL;
+    list->copy = NULL;
     list->fetch = NULL;
     use_own_items(list);
     return list;

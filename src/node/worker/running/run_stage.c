@@ -13,6 +13,7 @@
 #include "node/worker/running/look_ahead.h"
 #include "node/worker/running/mail.h"
 #include "node/worker/running/parsing.h"
+#include "node/worker/slots/long_copy.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/state/queues.h"
@@ -136,10 +137,17 @@ static inline bool remote_is_needless(const struct worker *worker,
                                 connection, request, NULL);
 }
 
-/* Asks the layers above where the request of a connection that sees one server runs. */
+/* Asks the layers above where the request of a connection that sees one server runs. A long
+ * copy ends unless its request stays here. Its list may then belong to another thread already. */
 static enum remote_outcome route_remotely(struct worker *worker, struct connection *connection,
                                           struct request *request) {
+    struct long_copy *copy = long_copy_take(connection->requests);
     const enum remote_outcome outcome = worker->node->remote->route(worker, connection, request);
+    if (outcome == REMOTE_RUNS_HERE) {
+        connection->requests->copy = copy;
+    } else {
+        long_copy_drop(copy);
+    }
     ASSERT_IN_TESTS((outcome == REMOTE_TAKEN) ==
                     (connection_state(connection) != CONNECTION_RUNNING));
     return outcome;
@@ -298,6 +306,7 @@ static enum dispatch_outcome dispatch_stopped(struct worker *worker,
             ? worker->node->remote->route_stopped(worker, connection, request)
             : REMOTE_RUNS_HERE;
     if (routed != REMOTE_RUNS_HERE) {
+        long_copy_drop(long_copy_take(connection->requests));
         return routed == REMOTE_DONE ? DISPATCH_DONE : DISPATCH_HOLD;
     }
     struct route route = {0};

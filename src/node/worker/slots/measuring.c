@@ -25,6 +25,7 @@ static uint64_t own_bytes_of_workers(const struct node *node) {
     }
     return sample_bytes +
            atomic_load_explicit(&node->counters.cutting_bytes, memory_order_relaxed) +
+           atomic_load_explicit(&node->counters.copy_payload_bytes, memory_order_relaxed) +
            atomic_load_explicit(&node->counters.former_log_bytes, memory_order_relaxed) +
            (node_cold(node) == NULL ? 0 : cold_figure(&node_cold(node)->figures.batch_bytes)) +
            node_log_memory_all(node);

@@ -61,6 +61,7 @@ struct user;
 struct worker;
 struct subscriptions;
 struct blocked;
+struct long_copy;
 struct long_read;
 struct long_restore;
 struct quorum_gate;
@@ -92,6 +93,7 @@ struct request {
     bool is_counted : 1;  /* PUBLISH: remote_receivers is set, and the request may run here */
     bool is_withheld : 1; /* admission has kept at least one retry from being forwarded */
     bool is_heavy : 1;    /* connection.pacing is valid for the request: write_pacing.h */
+    uint8_t copies : 2;   /* how often it has begun to copy a value in steps: long_copy.h */
     uint8_t tries;        /* how often it has failed to get all its stores: route.h */
     uint32_t remote_receivers; /* subscribers on other nodes */
     uint64_t first_hash;
@@ -108,6 +110,7 @@ struct request_list {
     struct span *spans;
     struct block **blocks;        /* parallel to the last request's args, if it has_blocks */
     struct long_restore *restore; /* the last request is a RESTORE that has begun; or NULL */
+    struct long_copy *copy;       /* the next request has begun to copy a value; or NULL */
     struct fetch *fetch;          /* cold values for these requests, or NULL: cold/fetching.h */
     struct request *items;        /* `own_items`, unless the list has been extended */
     /* For connection_extend_requests(). */

@@ -64,7 +64,10 @@ uint64_t node_used_memory(const struct node *node) {
 }
 
 uint64_t node_counted_memory(const struct node *node) {
-    return node_heap_bytes(node) +
+    const uint64_t heap_bytes = node_heap_bytes(node);
+    const uint64_t clone_bytes =
+        atomic_load_explicit(&node->counters.copy_clone_bytes, memory_order_relaxed);
+    return (heap_bytes > clone_bytes ? heap_bytes - clone_bytes : 0) +
            atomic_load_explicit(&node->counters.memory_counted_bytes, memory_order_relaxed);
 }
 

@@ -260,6 +260,10 @@ struct node_counters {
     atomic_uint_least64_t compression_ceiling; /* cold/compressing.h */
     atomic_uint_least64_t cutting_bytes;       /* of images, until they are stored or sent */
     atomic_uint_least64_t cutting_freed_bytes; /* of those, freed since startup */
+    /* Requests that copy a value in steps, and their memory that maxmemory ignores: long_copy.h. */
+    atomic_uint long_copies;
+    atomic_uint_least64_t copy_payload_bytes; /* outside the heaps */
+    atomic_uint_least64_t copy_clone_bytes;   /* in the heaps */
     struct large_replies large_replies;
     atomic_uint long_reads;             /* connections that wait for one: long_reads.h */
     atomic_int_least64_t last_stall_ms; /* steady_ms when a stalled client was disconnected */

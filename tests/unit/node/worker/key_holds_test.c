@@ -104,6 +104,25 @@ static const struct command script_row = {
     .keys = {{.flags = KEY_RW, .begin = 2, .keynum_first = 1, .keynum_step = 1}},
 };
 
+START_TEST(a_narrow_hold_delays_only_scripts_that_declare_its_key) {
+    const struct command_entry entry = {.command = &script_row};
+    struct span args[] = {span_of_string("EVAL"), span_of_string("return 1"), span_of_string("0"),
+                          span_of_string("other")};
+    struct queued_command script = {.command = &entry, .args = args, .args_count = 4};
+    begin(1);
+    struct key_hold hold = hold_of("key", &owner);
+    hold.is_narrow = true;
+    ck_assert(key_holds_add(&workers->node, &hold));
+    ck_assert(!key_holds_has(&workers->node, &script));
+    args[2] = span_of_string("1");
+    ck_assert(!key_holds_has(&workers->node, &script));
+    args[3] = span_of_string("key");
+    ck_assert(key_holds_has(&workers->node, &script));
+    key_holds_remove(&workers->node, &hold);
+    end();
+}
+END_TEST
+
 START_TEST(a_script_waits_for_all_keys_that_it_may_write) {
     const struct command_entry entry = {.command = &script_row};
     struct span args[] = {span_of_string("EVAL"), span_of_string("return 1"), span_of_string("0"),
@@ -194,6 +213,7 @@ int main(void) {
     tcase_add_loop_test(tcase, writes_to_a_held_key_wait_and_reads_go_on, 1, 4);
     tcase_add_test(tcase, a_write_waits_for_each_of_its_keys_however_many_there_are);
     tcase_add_test(tcase, a_write_that_names_no_key_waits_for_all_of_them);
+    tcase_add_test(tcase, a_narrow_hold_delays_only_scripts_that_declare_its_key);
     tcase_add_test(tcase, a_script_waits_for_all_keys_that_it_may_write);
     tcase_add_test(tcase, in_a_cluster_a_script_waits_for_keys_of_all_slots_that_the_node_serves);
     tcase_add_test(tcase, exec_waits_for_what_its_queue_writes);

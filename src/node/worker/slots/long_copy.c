@@ -1,0 +1,149 @@
+#include "node/worker/slots/long_copy.h"
+
+#include "base/memory.h"
+#include "node/worker/connection/refusal.h"
+#include "node/worker/request/key_holds.h"
+
+#include <string.h>
+
+enum { SOURCE, TARGET, KEYS };
+
+_Static_assert(LONG_COPY_STARTS_MAX <= 3, "request.copies has two bits");
+
+struct long_copy {
+    struct copying copying;
+    struct node *node;
+    int64_t ran_us;
+    struct key_hold holds[KEYS];
+    /* After long_copy_drop(): one post to the store of each key. The last one frees the state. */
+    struct post posts[KEYS];
+    atomic_uint posts_left;
+    char names[]; /* of both keys */
+};
+
+/* ---- lifecycle ---- */
+
+/* Returns a state that takes over the copying. It holds no key yet. */
+static struct long_copy *copy_new(struct node *node, const struct copying *copying) {
+    const struct span *keys = copying->keys;
+    struct long_copy *copy =
+        memory_alloc(sizeof(*copy) + keys[SOURCE].length + keys[TARGET].length);
+    copy->copying = *copying;
+    copy->node = node;
+    copy->ran_us = 0;
+    char *name = copy->names;
+    for (int i = 0; i < KEYS; name += keys[i++].length) {
+        memcpy(name, keys[i].bytes, keys[i].length);
+        copy->holds[i] = (struct key_hold){
+            .key = span_of(name, keys[i].length), .owner = copy, .is_narrow = true};
+        list_init(&copy->holds[i].link);
+    }
+    atomic_fetch_add(&node->counters.long_copies, 1);
+    return copy;
+}
+
+/* Ends the holds, and wakes the requests that wait for them. */
+static void release_keys(struct long_copy *copy) {
+    for (int i = 0; i < KEYS; i++) {
+        key_holds_remove(copy->node, &copy->holds[i]);
+    }
+    key_holds_wake(copy->node);
+    atomic_fetch_sub(&copy->node->counters.long_copies, 1);
+}
+
+/* ---- runs ---- */
+
+struct copying *long_copy_resume(struct worker *worker, struct request_list *list,
+                                 struct copying *first) {
+    struct node *node = worker->node;
+    /* A replica's data can change without a write to a key, so its own commands run at once. */
+    const bool may_pause = !node_is_led(node) && node->key_holds != NULL;
+    if (list->copy != NULL && may_pause) {
+        list->copy->copying.is_unfinished = false;
+        return &list->copy->copying;
+    }
+    long_copy_drop(long_copy_take(list));
+    copying_init(first);
+    if (may_pause) {
+        first->starts_left = LONG_COPY_STARTS_MAX - (unsigned)list->items[list->next].copies;
+    }
+    if (atomic_load_explicit(&node->counters.long_copies, memory_order_relaxed) <
+        LONG_COPY_EXEMPT_MAX) {
+        first->payload.memory_bytes = &node->counters.copy_payload_bytes;
+        first->clone_bytes = &node->counters.copy_clone_bytes;
+    }
+    return first;
+}
+
+void long_copy_pause(struct worker *worker, struct request_list *list, struct copying *copying,
+                     int64_t duration_us) {
+    struct request *request = &list->items[list->next];
+    request->copies = (LONG_COPY_STARTS_MAX - copying->starts_left) & 3;
+    request->tries = 0; /* The request has got its stores, so it is not starving. */
+    loop_wake(worker->loop);
+    if (list->copy == NULL) {
+        list->copy = copy_new(worker->node, copying);
+        const bool has_keys = key_holds_add(worker->node, &list->copy->holds[SOURCE]) &&
+                              key_holds_add(worker->node, &list->copy->holds[TARGET]);
+        refusal_refresh(worker);
+        if (!has_keys) { /* Admission will make the request wait for the other holder. */
+            long_copy_end(list, &list->copy->copying);
+            return;
+        }
+    }
+    list->copy->ran_us += duration_us;
+}
+
+int64_t long_copy_end(struct request_list *list, struct copying *copying) {
+    struct long_copy *copy = long_copy_take(list);
+    /* A short copy frees as much as it has cloned, usually the value that it has replaced. The next
+     * command of a pipeline then reuses that memory while it is in the CPU cache. */
+    if (copy == NULL && copying->may_pause && copying->clone.is_complete) {
+        store_bury_step(copying->clone.store, copying->clone.elements);
+    }
+    copying_end(copying);
+    if (copy == NULL) {
+        return 0;
+    }
+    const int64_t ran_us = copy->ran_us;
+    release_keys(copy);
+    memory_free(copy);
+    return ran_us;
+}
+
+/* ---- a request that ends without its last run ---- */
+
+static void end_post(struct long_copy *copy) {
+    if (atomic_fetch_sub(&copy->posts_left, 1) == 1) {
+        memory_free(copy);
+    }
+}
+
+static void drop_source(struct worker *worker, struct post *post) {
+    struct long_copy *copy = LIST_ENTRY(post, struct long_copy, posts[SOURCE]);
+    (void)worker;
+    copying_end_source(&copy->copying);
+    end_post(copy);
+}
+
+static void drop_clone(struct worker *worker, struct post *post) {
+    struct long_copy *copy = LIST_ENTRY(post, struct long_copy, posts[TARGET]);
+    (void)worker;
+    copying_end_clone(&copy->copying);
+    end_post(copy);
+}
+
+void long_copy_drop(struct long_copy *copy) {
+    if (LIKELY(copy == NULL)) {
+        return;
+    }
+    const struct node *node = copy->node;
+    release_keys(copy);
+    atomic_init(&copy->posts_left, KEYS);
+    copy->posts[SOURCE].run = drop_source;
+    copy->posts[TARGET].run = drop_clone;
+    for (int i = 0; i < KEYS; i++) {
+        const uint16_t slot = slot_of_key(copy->holds[i].key);
+        worker_post_to_store(node->workers[node->keyspace->owners[slot]], &copy->posts[i]);
+    }
+}
