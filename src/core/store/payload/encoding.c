@@ -5,6 +5,8 @@
 #include "core/store/payload/value_codec.h"
 #include "core/store/value.h"
 
+/* Replaces ENCODING_PIECE_WORK for a piece that is compressed, whose bytes show less of its work. */
+#define COMPRESSED_PIECE_WORK ((size_t)4096)
 /* One step copies this much from a full block to a larger one. */
 #define MOVED_BYTES ((size_t)1024 * 1024)
 /* The payload's size is estimated from the memory of this many elements. */
@@ -21,15 +23,19 @@ static void count(struct encoding *encoding, size_t size_bytes) {
     encoding->counted_bytes = size_bytes;
 }
 
-/* Serializes pieces for one step. A single piece can be huge, so the buffer may be paged. */
+/* Serializes pieces for one step. A single piece can be huge, so the buffer may be paged.
+ *
+ * All later writes wait until the payload is in the WAL. So the packs of a stream, which are
+ * repetitive, are compressed once the payload has turned out to be large. */
 static void add_pieces(struct encoding *encoding, const struct entry *entry) {
     struct paging paging = PAGING_OF_BUFFERS;
+    const bool compresses = encoding->block != NULL && value_type_of(entry) == VALUE_STREAM;
     size_t work = 0;
     paging_begin(&paging);
     do {
         encoding->position =
-            value_encode_piece(entry, encoding->position, false, &encoding->pieces);
-        work += ENCODING_PIECE_WORK;
+            value_encode_piece(entry, encoding->position, compresses, &encoding->pieces);
+        work += compresses ? COMPRESSED_PIECE_WORK : ENCODING_PIECE_WORK;
     } while (encoding->position != 0 && work + encoding->pieces.length < ENCODING_STEP_WORK);
     paging_end(&paging);
     encoding->has_all_pieces = encoding->position == 0;
