@@ -144,7 +144,7 @@ static enum remote_outcome route_remotely(struct worker *worker, struct connecti
     struct long_copy *copy = long_copy_take(connection->requests);
     const enum remote_outcome outcome = worker->node->remote->route(worker, connection, request);
     if (outcome == REMOTE_RUNS_HERE) {
-        connection->requests->copy = copy;
+        long_copy_return(connection->requests, copy);
     } else {
         long_copy_drop(copy);
     }

@@ -49,6 +49,11 @@ static inline struct long_copy *long_copy_take(struct request_list *list) {
     return copy;
 }
 
+/* Reverses long_copy_take(). */
+static inline void long_copy_return(struct request_list *list, struct long_copy *copy) {
+    list->copy = copy;
+}
+
 /* Ends the holds, and has the workers of both stores free the state. Ignores NULL. Any thread. */
 void long_copy_drop(struct long_copy *copy);
 
