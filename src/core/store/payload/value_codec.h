@@ -194,8 +194,8 @@ struct decoding;
 bool value_decode_begin(struct store *store, struct span payload, struct decoding *decoding);
 void value_content_free(struct store *store, struct value_content *content);
 
-/* Takes the content of a collection whose key goes next, and nothing else happens to it: a pack
- * stays where it is until then. */
+/* Takes the content of a collection for another key. A large one leaves its entry, whose key must
+ * be deleted next. A pack stays in its entry, which must not change until the content is put. */
 struct value_content value_content_take(struct place *place);
 
 /* Puts the content in the place of what the key has, if anything; content is empty afterwards.
