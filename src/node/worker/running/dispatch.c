@@ -413,8 +413,13 @@ static void run_gather(struct worker *worker, struct connection *connection,
     if (is_pubsub && gather.store_count > 1) {
         notices_exchange(node); /* Events of earlier writes come before the message. */
     }
+    /* The last part logs a message for replicas, and that record belongs into this worker's
+     * batch. */
+    const uint32_t first =
+        (command->command->command->flags & COMMAND_MAY_REPLICATE) != 0 ? worker->index + 1 : 0;
     for (; gather.store_index < gather.store_count; gather.store_index++) {
-        struct worker *part = is_alone ? node->workers[gather.store_index] : worker;
+        struct worker *part =
+            is_alone ? node->workers[(first + gather.store_index) % node->worker_count] : worker;
         run_gather_part(part, connection, command, &gather);
     }
     if (!defer_finish(worker, connection, &timer)) {
