@@ -279,6 +279,11 @@ nobase_dist_doc_DATA = \
 	utils/container/compose.yaml utils/container/kubernetes.yaml \
 	utils/container/README.md utils/helm/tarn/README.md
 
+# dist-hook copies the sources, whose names would exceed the kernel's limit for one shell command. The variable hides
+# the target's name from Automake, which would otherwise omit its own rule.
+copying_target = distdir-am
+$(copying_target): DIST_SOURCES =
+
 # A release holds what git tracks; made without git, what stands in the folders that it tracks.
 dist-hook:
 	@cd $(top_srcdir) && \
