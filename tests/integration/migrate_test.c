@@ -341,6 +341,34 @@ START_TEST(writes_to_a_key_wait_and_reads_go_on) {
 }
 END_TEST
 
+/* Both requests are released in one tick. The COPY then holds the key before the job of the second
+ * MIGRATE can. */
+START_TEST(a_key_goes_after_a_copy_that_has_held_it_first) {
+    struct server server = start(_i);
+    struct server other = start(_i);
+    struct target target = target_open();
+    redisContext *first = server_connect(&server);
+    redisContext *mover = server_connect(&server);
+    redisContext *copier = server_connect(&server);
+    fill(first);
+    begin(&target, first, "text 0 60000", "RESTORE\r\n$4\r\ntext\r\n");
+    say(mover, "MIGRATE 127.0.0.1 %d text 0 60000", other.port);
+    expect_quiet(mover);
+    client_send(copier, "COPY table text REPLACE");
+    expect_quiet(copier);
+    target_say(&target, "-BUSYKEY it is there\r\n");
+    EXPECT_NEXT(first, "-ERR Target instance replied with error: BUSYKEY it is there");
+    EXPECT_NEXT(copier, ":1");
+    EXPECT_NEXT(mover, "+OK");
+    redisFree(first);
+    redisFree(mover);
+    redisFree(copier);
+    target_close(&target);
+    server_stop(&other);
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(a_hash_whose_fields_expire_on_the_way_is_gone_afterwards) {
     struct server server = start(_i);
     struct target target = target_open();
@@ -659,6 +687,7 @@ int main(void) {
         a_user_who_may_run_info_gets_moments_on_a_connection_that_another_has_used,
         other_targets_get_the_time_to_live,
         writes_to_a_key_wait_and_reads_go_on,
+        a_key_goes_after_a_copy_that_has_held_it_first,
         a_hash_whose_fields_expire_on_the_way_is_gone_afterwards,
         a_hash_whose_fields_expire_has_the_form_of_the_target,
         pfcount_and_scripts_wait_for_their_keys,

@@ -129,7 +129,6 @@ static void step_done(struct migrate_job *job, enum migrate_result result) {
     mutex_lock(&migrate->mutex);
     job->result = result;
     job->step_is_done = true;
-    migrate->releases += job->step == MIGRATE_FINISH && result == MIGRATE_DONE;
     pthread_cond_broadcast(&migrate->changed);
     mutex_unlock(&migrate->mutex);
 }
@@ -196,18 +195,8 @@ enum migrate_result migrate_step(struct migrate_job *job, enum migrate_step step
 
 /* ---- a job's life ---- */
 
-/* Until another job lets go of a key that this one wants. False: the server ends. */
-static bool wait_for_release(struct migrate *migrate, uint64_t releases) {
-    mutex_lock(&migrate->mutex);
-    while (migrate->releases == releases && !atomic_load(&migrate->is_stopping)) {
-        mutex_wait(&migrate->changed, &migrate->mutex);
-    }
-    mutex_unlock(&migrate->mutex);
-    return !atomic_load(&migrate->is_stopping);
-}
-
-/* Sleeps until the slot locks are due to be checked again. Returns false at shutdown. */
-static bool wait_for_slots(struct migrate *migrate) {
+/* Sleeps until slot locks and key holds are due to be checked again. Returns false at shutdown. */
+static bool wait_for_retry(struct migrate *migrate) {
     const int64_t until_us = clock_monotonic_us() + PIN_WAITS_LOOK_MS * US_PER_MS;
     mutex_lock(&migrate->mutex);
     while (clock_monotonic_us() < until_us) {
@@ -221,15 +210,10 @@ enum migrate_result migrate_begin(struct migrate_job *job, enum migrate_step ste
     struct migrate *migrate = job->migrate;
     job->ticket_us = clock_monotonic_us();
     for (;;) {
-        mutex_lock(&migrate->mutex);
-        uint64_t releases = migrate->releases;
-        mutex_unlock(&migrate->mutex);
-        enum migrate_result result = migrate_step(job, step);
-        if (result == MIGRATE_LOCKED && wait_for_slots(migrate)) {
-            continue;
-        }
-        if (result != MIGRATE_CLASH || job->worker != NULL ||
-            !wait_for_release(migrate, releases)) {
+        const enum migrate_result result = migrate_step(job, step);
+        const bool waits =
+            result == MIGRATE_LOCKED || (result == MIGRATE_CLASH && job->worker == NULL);
+        if (!waits || !wait_for_retry(migrate)) {
             return result;
         }
     }

@@ -107,7 +107,7 @@ enum migrate_step { MIGRATE_START, MIGRATE_COLLECT, MIGRATE_PIECE, MIGRATE_FINIS
 enum migrate_result {
     MIGRATE_DONE,
     MIGRATE_NO_KEYS,   /* START: none of them is here; COLLECT: no more */
-    MIGRATE_CLASH,     /* START, COLLECT: one of them is held by another job */
+    MIGRATE_CLASH,     /* START, COLLECT: one of them has another holder */
     MIGRATE_LOCKED,    /* START: a cross-shard transaction has locked one of them ... */
     MIGRATE_STUCK,     /* ... for cluster-forward-timeout */
     MIGRATE_NO_MEMORY, /* START */
@@ -168,13 +168,12 @@ struct migrate_job {
 struct migrate {
     struct node *node;
     struct mutex mutex;
-    pthread_cond_t changed; /* queue, steps and holds */
+    pthread_cond_t changed; /* queue and steps */
     struct list queue;
     uint32_t queue_count;
     struct thread threads[MIGRATE_THREADS_MAX];
     uint32_t threads_count;
     uint32_t idle_count;
-    uint64_t releases;             /* of held keys, so far */
     uint32_t rescue_jobs;          /* that have not ended */
     struct slot_set rescue_failed; /* slots that the latest rescue has not saved */
     atomic_bool is_stopping;
@@ -215,7 +214,7 @@ bool migrate_rescue_is_done(struct migrate *migrate, struct slot_set *failed);
 void migrate_finish(struct migrate_job *job);
 /* Runs the step where the keys are, and waits for its end. */
 enum migrate_result migrate_step(struct migrate_job *job, enum migrate_step step);
-/* START or COLLECT, again and again while another job holds one of the keys. */
+/* Runs START or COLLECT, and repeats it while a slot is locked or a key is held (key_holds.h). */
 enum migrate_result migrate_begin(struct migrate_job *job, enum migrate_step step);
 /* The job's keys are these from now on, copied. */
 void migrate_job_set_keys(struct migrate_job *job, const struct span *keys, uint32_t count);
