@@ -204,7 +204,7 @@ static enum difference_permit permit_write(void *context, const struct differenc
         return wait_for(lane, "slot 16383, which holds the unsharded databases, is being migrated");
     }
     if (key_holds_any(worker->node) && key_holds_has_key(worker->node, write->key)) {
-        return wait_for(lane, "a key is locked by MIGRATE or RESTORE");
+        return wait_for(lane, "a key is locked by MIGRATE, RESTORE, RENAME, COPY or MOVE");
     }
     if (cutting_holds_key(worker, write->slot, write->key)) {
         return wait_for(lane, "a slot snapshot is waiting for the disk or for a replica");
