@@ -8,7 +8,10 @@
 
 #include "base/structures/sequence.h"
 
-/* Appends the next leaves of `source` to `clone`, at most SEQUENCE_CHILDREN_MAX, and returns their size in bytes. The clone starts empty, and is complete when both have the same count. Until then the source must not change, and the clone can only be freed. The elements must not refer to objects (`hold`). */
+/* Appends the next leaves of `source` to `clone`, at most SEQUENCE_CHILDREN_MAX, and returns their
+ * size in bytes. The clone starts empty, and is complete when both have the same count. Until then
+ * the source must not change, and the clone can only be freed. The elements must not refer to
+ * objects (`hold`). */
 size_t sequence_clone_leaves(struct sequence *clone, const struct sequence_context *context,
                              const struct sequence *source);
 

@@ -2,9 +2,9 @@
  *
  *   payload for the WAL, in steps -> clone for the target, in steps -> the command's effects
  *
- * The payload is skipped if no effect is recorded, and the clone if the source hands its value over.
- * Outside of EXEC and scripts, the command runs once for each step. Other clients are served in
- * between.
+ * The payload is skipped if no effect is recorded, and the clone if the source hands its value
+ * over. Outside of EXEC and scripts, the command runs once for each step. Other clients are served
+ * in between.
  *
  *  1. Only the last run changes the keys and replies. The command takes place at that moment, so a
  *     snapshot, a replica or a crash sees all of it or nothing.

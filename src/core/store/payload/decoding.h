@@ -37,7 +37,7 @@ struct decoding {
 
 /* Whether value_decode_begin() would begin. Any thread. */
 bool value_decode_has_steps(struct span payload);
-/* Begins to decode such a payload. With `wants_large`, the result is that of value_decode_large(). */
+/* Begins to decode such a payload. With `wants_large`, it decodes as value_decode_large(). */
 void value_decode_begin_as(struct store *store, struct span payload, bool wants_large,
                            struct decoding *decoding);
 

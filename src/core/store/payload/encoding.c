@@ -5,7 +5,7 @@
 #include "core/store/payload/value_codec.h"
 #include "core/store/value.h"
 
-/* Replaces ENCODING_PIECE_WORK for a piece that is compressed, whose bytes show less of its work. */
+/* Replaces ENCODING_PIECE_WORK for a compressed piece, whose bytes show less of its work. */
 #define COMPRESSED_PIECE_WORK ((size_t)4096)
 /* One step copies this much from a full block to a larger one. */
 #define MOVED_BYTES ((size_t)1024 * 1024)
