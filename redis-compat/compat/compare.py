@@ -111,7 +111,7 @@ def with_active_times(frame: Frame) -> Frame:
 
 
 def same_copied_stream(reference: Frame, subject: Frame, tolerance: int) -> bool:
-    """Compares streams that may be copies. Tarn's COPY sets each consumer's active-time to its seen-time."""
+    """Compares streams that may be copies. A serialized copy has each consumer's seen-time as its active-time."""
     return same_stream(with_active_times(reference), with_active_times(subject), tolerance)
 
 
