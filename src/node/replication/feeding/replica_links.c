@@ -565,8 +565,8 @@ static bool link_write(struct link *link, size_t bytes_max) {
     return link->socket.reason == NULL && !link->socket.stream.is_full;
 }
 
-/* Calls link_write(). Sending slot snapshots is charged to the CPU budget, but never waits for it:
- * the workers' pauses set its pace. */
+/* Calls link_write(). Sending slot snapshots takes its turn in the CPU budget, but never waits for
+ * it: the workers' pauses set its pace. */
 static bool link_write_paced(struct link *link) {
     struct replicator *replicator = link->links->replicator;
     if (feed_stage(link->feed) != FEED_IMAGES) {

@@ -143,11 +143,15 @@ static int64_t charge(struct pacer_account *account, int64_t now_us) {
     return resume_us;
 }
 
+static void begin_measuring(struct pacer_account *account) {
+    account->began_us = clock_monotonic_us();
+    account->began_cpu_ns = clock_thread_cpu_ns();
+    account->switches = processors_thread_switches();
+}
+
 void pacer_step_begin(struct pacer_account *account) {
-    if (account != NULL && is_measuring(account->pacer)) {
-        account->began_us = clock_monotonic_us();
-        account->began_cpu_ns = clock_thread_cpu_ns();
-        account->switches = processors_thread_switches();
+    if (account != NULL && is_measuring(account->pacer) && !pacer_is_pausing(account)) {
+        begin_measuring(account);
     }
 }
 
@@ -233,7 +237,7 @@ bool pacer_pause(void *context) {
         }
         end_thread_slice(account, now_us);
     }
-    pacer_step_begin(account);
+    begin_measuring(account);
     return pacer_applies(account->pacer);
 }
 

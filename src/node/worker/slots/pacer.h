@@ -49,6 +49,8 @@ bool pacer_applies(const struct pacer *pacer);
  * pacer_applies(). */
 bool pacer_pause(void *account);
 
+/* A step that runs during the account's pause is not charged, and counts as other work. Otherwise
+ * log records, which never wait, could use up the floor and extend the pause indefinitely. */
 void pacer_step_begin(struct pacer_account *account);
 /* Charges the slice if it is complete. With IS_BAD_MOMENT, the slice may get twice as long. */
 void pacer_step_end(struct pacer_account *account, bool is_bad_moment);
