@@ -113,6 +113,24 @@ START_TEST(a_save_is_not_paced_for_a_client_that_only_monitors) {
 }
 END_TEST
 
+START_TEST(replicated_writes_do_not_make_a_monitoring_client_count) {
+    struct confined primary;
+    struct confined replica;
+    confined_start(&primary, "--workers 1");
+    confined_start(&replica, "--workers 1");
+    follow(replica.client, primary.server.port);
+    wait_for_link(replica.client, true);
+    expect_state(&replica, "no-requests");
+    for (int i = 0; i < 25; i++) {
+        write_keys(&primary, "", i, 1);
+        EXPECT_PART(replica.client, "tarn_pacing_state:no-requests", "INFO persistence");
+        server_sleep_ms(20); /* pacing */
+    }
+    confined_stop(&replica);
+    confined_stop(&primary);
+}
+END_TEST
+
 enum { REQUESTS_END, QUOTA_ENDS, WAL_IS_HALF_FULL, SERVER_SHUTS_DOWN, SAVE_CASES };
 
 START_TEST(a_paced_save_completes_when_its_reason_to_wait_ends) {
@@ -270,6 +288,7 @@ int main(void) {
     TCase *tcase = tcase_create("pacing");
     tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
     tcase_add_test(tcase, a_save_is_not_paced_for_a_client_that_only_monitors);
+    tcase_add_test(tcase, replicated_writes_do_not_make_a_monitoring_client_count);
     tcase_add_loop_test(tcase, a_paced_save_completes_when_its_reason_to_wait_ends, 0, SAVE_CASES);
     tcase_add_test(tcase, writes_to_a_half_saved_slot_do_not_wait_for_the_budget);
     tcase_add_test(tcase, a_full_sync_is_paced_until_writes_need_the_replica);

@@ -29,8 +29,8 @@ _Static_assert(CONTROL_GROUP_CORE == CPU_BUDGET_CORE, "quotas and budgets have t
 /* Only the worker's thread uses its part. */
 struct worker_part {
     _Alignas(CACHE_LINE_BYTES) struct pacer_account account;
-    uint64_t commands; /* at the last count */
-    uint64_t accesses; /* likewise */
+    uint64_t commands;       /* at the last count */
+    uint64_t keyed_commands; /* likewise */
 };
 
 struct pacer {
@@ -248,21 +248,37 @@ struct pacer_account *pacer_account_of(const struct worker *worker) {
 
 /* ---- what decides the budget ---- */
 
+/* Returns how many commands with keys the worker has run. Its count of changes would not do,
+ * because that includes replication and slot migrations. */
+static uint64_t count_keyed_commands(const struct worker *worker) {
+    const struct executor *executor = &worker->executor;
+    const struct command_table *commands = worker->node->commands;
+    uint64_t count = 0;
+    for (size_t i = 0; i < executor->statistics_count; i++) {
+        const uint64_t calls = executor->statistics[i].calls;
+        if (calls != 0 && command_table_at(commands, i)->command->keys[0].flags != 0) {
+            count += calls;
+        }
+    }
+    return count;
+}
+
 void pacer_count_requests(const struct worker *worker) {
     struct pacer *pacer = worker->node->pacer;
     if (pacer == NULL) {
         return;
     }
     struct worker_part *part = &pacer->workers[worker->index];
-    const struct executor *executor = &worker->executor;
-    const uint64_t commands = executor->commands_processed - part->commands;
-    const uint64_t accesses =
-        executor->environment.hits + executor->environment.misses + executor->changes;
-    if (commands >= KEYLESS_COMMANDS_MIN || (commands > 0 && accesses != part->accesses)) {
+    const uint64_t commands = worker->executor.commands_processed - part->commands;
+    if (commands == 0) {
+        return;
+    }
+    const uint64_t keyed_commands = count_keyed_commands(worker);
+    if (commands >= KEYLESS_COMMANDS_MIN || keyed_commands != part->keyed_commands) {
         atomic_store(&pacer->request_us, clock_monotonic_us());
     }
-    part->commands = executor->commands_processed;
-    part->accesses = accesses;
+    part->commands = worker->executor.commands_processed;
+    part->keyed_commands = keyed_commands;
 }
 
 bool pacer_has_requests(const struct pacer *pacer) {
