@@ -171,6 +171,28 @@ START_TEST(a_paced_save_completes_when_its_reason_to_wait_ends) {
 }
 END_TEST
 
+START_TEST(the_spool_of_a_wal_in_memory_counts_as_wal) {
+    struct confined node;
+    confined_start(&node, "--workers 1 --appendonly no --log-size-max 4mb");
+    struct server replica = server_start(OPTIONS, NULL);
+    redisContext *client = server_connect(&replica);
+    follow(client, node.server.port);
+    wait_for_link(client, true);
+    write_keys(&node, "", 0, KEYS);
+    expect_same(node.client, client);
+    begin_requests(&node);
+    EXPECT_PART(node.client, "rewriting started", "BGREWRITEAOF");
+    expect_pauses(&node);
+    write_keys(&node, "", 0, 3000);
+    const long long slices = info(node.client, "tarn_pacing_slices");
+    expect_info(node.client, "aof_rewrite_in_progress", 0);
+    ck_assert_int_lt(info(node.client, "tarn_pacing_slices") - slices, 20);
+    redisFree(client);
+    server_stop(&replica);
+    confined_stop(&node);
+}
+END_TEST
+
 START_TEST(writes_to_a_half_saved_slot_do_not_wait_for_the_budget) {
     struct confined node;
     confined_start(&node, "--workers 1");
@@ -290,6 +312,7 @@ int main(void) {
     tcase_add_test(tcase, a_save_is_not_paced_for_a_client_that_only_monitors);
     tcase_add_test(tcase, replicated_writes_do_not_make_a_monitoring_client_count);
     tcase_add_loop_test(tcase, a_paced_save_completes_when_its_reason_to_wait_ends, 0, SAVE_CASES);
+    tcase_add_test(tcase, the_spool_of_a_wal_in_memory_counts_as_wal);
     tcase_add_test(tcase, writes_to_a_half_saved_slot_do_not_wait_for_the_budget);
     tcase_add_test(tcase, a_full_sync_is_paced_until_writes_need_the_replica);
     tcase_add_test(tcase, an_rdb_file_for_a_redis_replica_is_paced_until_its_lag_is_half_the_limit);

@@ -34,7 +34,8 @@ static bool do_writes_wait(const struct node *node) {
 }
 
 /* Adds the full syncs, and the lag of the slowest receiver with the limit that applies to it. */
-static void read_receivers(struct server *server, struct cpu_budget_facts *facts) {
+static void read_receivers(struct server *server, const struct saving_usage *usage,
+                           struct cpu_budget_facts *facts) {
     const struct node_state *state = node_state(&server->node);
     const struct replication_settings settings = replication_settings(server->replication);
     const struct replication_demand demand = replication_demand(server->replication);
@@ -42,7 +43,7 @@ static void read_receivers(struct server *server, struct cpu_budget_facts *facts
     facts->is_syncing = demand.is_syncing;
     facts->lag_bytes = end > demand.needs ? end - demand.needs : 0;
     if (state->log_memory == NULL) {
-        facts->lag_bytes_max = facts->wal_bytes_max / 2; /* saving_disk_connected_min() */
+        facts->lag_bytes_max = demand.feeds_site ? usage->site_lag_bytes_max : usage->lag_bytes_max;
     } else {
         facts->lag_bytes_max = settings.memory_bytes_max > settings.backlog_bytes
                                    ? settings.memory_bytes_max
@@ -73,7 +74,7 @@ void pacing_facts_cron(struct server *server) {
         facts.lacks_base =
             node_state(node)->is_replica && atomic_load(&server->replica->awaits_base);
         facts.lacks_successor = node->cluster != NULL && !has_successor(node->cluster);
-        read_receivers(server, &facts);
+        read_receivers(server, &usage, &facts);
     }
     pacer_review(node->pacer, cpu_budget_exemptions(&facts));
 }

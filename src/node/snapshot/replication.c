@@ -227,6 +227,10 @@ struct replication_demand replication_demand(struct replication *replication) {
         const bool is_syncing = !link->is_backup && link->stage == FEED_IMAGES;
         demand.is_syncing |= is_syncing;
         demand.is_syncing_redis |= is_syncing && link->is_redis;
+        if (link->is_remote_copy) {
+            demand.feeds_site = true;
+            demand.needs = link->needs < demand.needs ? link->needs : demand.needs;
+        }
     }
     mutex_unlock(&replication->mutex);
     return demand;

@@ -180,6 +180,7 @@ struct replication_demand {
     uint64_t needs;        /* the oldest WAL offset, or RETENTION_NOBODY */
     bool is_syncing;       /* a replica is in a full sync. A backup is no replica */
     bool is_syncing_redis; /* and it uses the protocol of Redis */
+    bool feeds_site;       /* a replica is in a standby site */
 };
 struct replication_demand replication_demand(struct replication *replication);
 

@@ -189,12 +189,16 @@ uint64_t saving_free_bytes(struct saving *saving, uint64_t file_system_free_byte
  * saving may be NULL. */
 uint64_t saving_disk_unused(struct saving *saving);
 
-/* The disk space of the WAL and its related files, without the undo window. */
+/* The disk space of the WAL, its related files and a snapshot's spool, without the undo window. */
 struct saving_usage {
     uint64_t bytes;
-    uint64_t bytes_max; /* log-size-max, or less if the disk is smaller */
+    /* log-size-max, or half of the available space, because a snapshot ends with a copy of the
+     * writes that were made meanwhile. */
+    uint64_t bytes_max;
+    uint64_t lag_bytes_max;      /* of a WAL on disk that is retained for a slow receiver */
+    uint64_t site_lag_bytes_max; /* likewise, for a standby site */
 };
-/* Any thread. */
+/* By worker 0. */
 struct saving_usage saving_disk_usage(struct saving *saving);
 
 struct saving_status {

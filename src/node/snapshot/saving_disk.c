@@ -101,17 +101,31 @@ uint64_t saving_disk_unused(struct saving *saving) {
     return max > used ? max - used : 0;
 }
 
+/* ---- by worker 0 ---- */
+
+/* Returns the size of the writes that the running snapshot spools, because the WAL is in memory. */
+static uint64_t spooled_bytes(const struct saving *saving) {
+    const struct node_state *state = node_state(&saving->server->node);
+    const uint64_t spooled_to = atomic_load(&saving->spool.needed_from);
+    if (state->log_memory == NULL || spooled_to >= SAVING_SPOOL_UNDECIDED) {
+        return 0;
+    }
+    const uint64_t end = oplog_end_position(state->log);
+    return end > saving->begin ? end - saving->begin : 0;
+}
+
 struct saving_usage saving_disk_usage(struct saving *saving) {
     const struct saving_disk *disk = &saving->disk;
+    struct saving_usage usage = {.bytes = spooled_bytes(saving),
+                                 .site_lag_bytes_max = saving_disk_site_bytes(saving, false)};
     mutex_lock(&saving->mutex);
-    const bool is_disk_smaller = disk->file_system_bytes != 0 && disk->room_bytes < disk->max;
-    const struct saving_usage usage = {.bytes = sum_without_window(saving, disk->log_bytes),
-                                       .bytes_max = is_disk_smaller ? disk->room_bytes : disk->max};
+    const uint64_t room = disk->file_system_bytes == 0 ? SAVING_DISK_NO_MAX : disk->room_bytes;
+    usage.bytes += sum_without_window(saving, disk->log_bytes);
+    usage.bytes_max = room / 2 < disk->max ? room / 2 : disk->max;
+    usage.lag_bytes_max = part(room < disk->max ? room : disk->max, PARTS_SNAPSHOT);
     mutex_unlock(&saving->mutex);
     return usage;
 }
-
-/* ---- by worker 0 ---- */
 
 /* The log position from which on writes are refused, or 0 for no limit. With the mutex. */
 static uint64_t log_end_max(const struct saving *saving, const struct oplog_space *space) {
