@@ -29,8 +29,7 @@ static bool do_writes_wait(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         is_held |= atomic_load(&node->workers[i]->cutting.awaits_chunk);
     }
-    return is_held || node_log_is_at_max(node) || node_has_flag(node, NODE_REFUSES_WRITES) ||
-           node_has_flag(node, NODE_LACKS_BASE);
+    return is_held || node_log_is_at_max(node) || node_has_flag(node, NODE_REFUSES_WRITES);
 }
 
 /* Adds the full syncs, and the lag of the slowest receiver with the limit that applies to it. */
@@ -71,8 +70,9 @@ void pacing_facts_cron(struct server *server) {
         facts.lacks_quorum =
             replication_lacks_replicas(server) ||
             (quorum_is_awaited(&node->quorum) && quorum_connected(&node->quorum) == 0);
-        facts.lacks_base =
-            node_state(node)->is_replica && atomic_load(&server->replica->awaits_base);
+        const unsigned signs = replica_signs(server->replica);
+        facts.lacks_base = node_state(node)->is_replica && (signs & REPLICA_WHOLE) != 0 &&
+                           (signs & REPLICA_LACKS_BASE) != 0;
         facts.lacks_successor = node->cluster != NULL && !has_successor(node->cluster);
         read_receivers(server, &usage, &facts);
     }

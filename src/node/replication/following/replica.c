@@ -601,7 +601,6 @@ static void take_base(struct replica *replica, int64_t now_ms) {
     } else if (step == REPLICA_COPY_LOOKS && saving_is_done(saving, copy->base_job, &has_failed)) {
         replica_copy_saved(copy, has_failed, now_ms);
     }
-    atomic_store(&replica->awaits_base, copy->needs_base);
 }
 
 /* Lets the writes go that have waited for a snapshot. Under a stop. */

@@ -123,7 +123,6 @@ struct replica {
     bool skips_unsupported;         /* import-skip-unsupported */
     struct redis_stand redis_stand; /* where the stream of a redis-server stands */
     struct replica_slots *slots;    /* NULL until the node copies another one for the first time */
-    atomic_bool awaits_base; /* copy.needs_base of whole data, for readers without the mutex */
     struct replica_copy copy;
     bool holds_writes;         /* of a promoted node, until what it copied is on disk */
     struct visit writes_visit; /* lets them go ... */
