@@ -599,8 +599,8 @@ static const struct option rows[] = {
         .flags = OPTION_HIDDEN | OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, control_group_root),
         .default_text = "",
-        .help = "Root directory under which /proc and /sys are read to find the cgroup memory "
-                "limit. Intended for tests.",
+        .help = "Root directory under which /proc and /sys are read for cgroup memory and CPU "
+                "limits. Intended for tests.",
     },
     {
         .name = "key-load-delay",
