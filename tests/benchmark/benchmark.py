@@ -81,7 +81,7 @@ class Bench:
 
     def __init__(self, options, directory):
         self.tarn = os.environ.get("TARN_SERVER") or tarn_find()
-        self.peers = peers_find(options.peer)
+        self.peers = peers_find(options.peer, are_optional=set(options.what) <= {"threads", "workers"})
         self.programs = [Program(TARN, self.tarn), *self.peers]
         # For the parts that need Redis' own options: its log, snapshots, replicas, cluster and TLS.
         self.redis = next((peer.binary for peer in self.peers if not peer.command), "redis-server")
@@ -212,13 +212,16 @@ def main():
                         f"{cold_scale.MEMORY_MIB}mb), which load ten times as much data, and for aging (default: "
                         f"{aging.MEMORY_MIB}mb)")
     parser.add_argument("--output", metavar="DIRECTORY", default=os.path.join(TOP, "build", "benchmark"),
-                        help="where compare, commands, misses, compression, aging, neighbors and pacing write raw results "
-                        "and charts (default: build/benchmark)")
+                        help="where compare, commands, misses, compression, aging, neighbors, pacing and threads write "
+                        "their results (default: build/benchmark)")
     parser.add_argument("--profile", metavar="FILE",
                         help="profile Tarn with perf during the first run of the first row, and exit")
     group = parser.add_argument_group("threads (also named workers), auto, model")
     group.add_argument("--workers", metavar="N,...",
-                       help="thread counts to compare (default: 1,2,4 for threads; 1,auto for auto)")
+                       help="thread counts to compare (default for threads: 1, 2, 4 and so on up to the number of "
+                       "cores; for auto: 1,auto)")
+    group.add_argument("--generators", metavar="N", type=int,
+                       help="number of load generator processes in threads (default: half the number of cores)")
     group.add_argument("--before", metavar="PROGRAM",
                        help="compare with this tarn-server in threads, access, undo, saving, forwarding, transactions, "
                        "pipelines, aging, neighbors, pacing, compression and cold")
@@ -240,7 +243,7 @@ def main():
     for name in what:
         if name not in special and not rows_find([name]):
             parser.error(f"no such row: {name}")
-    for name in ("rounds", "seconds", "keys", "delay", "requests"):
+    for name in ("rounds", "seconds", "keys", "delay", "requests", "generators"):
         if getattr(options, name) is not None and getattr(options, name) <= 0:
             parser.error(f"--{name} must be above 0")
     if options.profile and not rows:

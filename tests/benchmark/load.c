@@ -1,7 +1,8 @@
 /* A load generator for one server that speaks the Redis protocol.
  *
  * It keeps `connections` pipelines full with one kind of command over uniformly random keys, and
- * prints one JSON object: commands, time, the server's own CPU time and the latency percentiles.
+ * prints one JSON object: commands, time, the server's CPU time, the utilization of the server
+ * and of the generator, and the latency percentiles.
  * It must cost less than the server that it loads, so it
  *  - copies a ready-made request and overwrites only the digits of its key,
  *  - sends a whole pipeline with one call, the large values straight from one shared block,
@@ -60,6 +61,7 @@ struct connection {
 struct snapshot {
     int64_t wall_ns;
     int64_t cpu_ns;
+    int64_t own_cpu_ns;
     uint64_t replies;
 };
 
@@ -247,6 +249,7 @@ static struct snapshot snapshot_take(const struct load *load) {
     return (struct snapshot){
         .wall_ns = clock_ns(CLOCK_MONOTONIC),
         .cpu_ns = load->options.server_pid > 0 ? clock_ns(load->cpu_clock) : 0,
+        .own_cpu_ns = clock_ns(CLOCK_PROCESS_CPUTIME_ID),
         .replies = load->replies,
     };
 }
@@ -289,6 +292,7 @@ static void report(const struct load *load, struct snapshot from, struct snapsho
            "\"busy\": %.3f, \"misses\": %llu",
            commands, seconds, commands / seconds, cpu_us, cpu_seconds / seconds,
            (unsigned long long)nulls_count(load));
+    printf(", \"load_busy\": %.3f", (double)(to.own_cpu_ns - from.own_cpu_ns) / 1e9 / seconds);
     /* Unlike "commands", this count includes the warm-up and the last pipelines. */
     printf(", \"sent\": %llu", (unsigned long long)load->sent);
     printf(", \"p50_us\": %.1f, \"p99_us\": %.1f, \"p999_us\": %.1f, \"max_us\": %.1f}\n",

@@ -83,14 +83,28 @@ def command_program(command: str) -> Program:
     return Program(name_of(words[0], "--peer"), words[0], command)
 
 
-def peers_find(commands: list[str]) -> list[Program]:
+def installed(variable: str) -> list[str]:
+    """The existing programs of REDIS_SERVER or VALKEY_SERVER. If the variable is not set, the one in PATH."""
+    found = []
+    for binary in filter(None, (os.environ.get(variable) or variable.lower().replace("_", "-")).split(os.pathsep)):
+        if shutil.which(binary):
+            found.append(binary)
+        else:
+            print(f"{binary} was not found and is left out. To compare with it, set {variable} to its path.")
+    return found
+
+
+def peers_find(commands: list[str], are_optional: bool = False) -> list[Program]:
     """The servers of REDIS_SERVER, VALKEY_SERVER and --peer, in this order, each under a name of its own.
-    If none is named, the system's redis-server."""
+    If none is named, the system's redis-server. With `are_optional`, Redis and Valkey take part if they exist."""
     named = [Program(name_of(binary, variable), binary) for variable in ("REDIS_SERVER", "VALKEY_SERVER")
-             for binary in os.environ.get(variable, "").split(os.pathsep) if binary]
+             for binary in (installed(variable) if are_optional else os.environ.get(variable, "").split(os.pathsep))
+             if binary]
     named += [command_program(command) for command in commands]
+    if not named and not are_optional:
+        named = [Program(name_of("redis-server", "REDIS_SERVER is not set"), "redis-server")]
     peers: list[Program] = []
-    for peer in named or [Program(name_of("redis-server", "REDIS_SERVER is not set"), "redis-server")]:
+    for peer in named:
         is_taken = peer.name in (TARN, *(other.name for other in peers))
         peers.append(replace(peer, name=f"{peer.name} #{len(peers) + 1}") if is_taken else peer)
     return peers

@@ -1,27 +1,32 @@
-"""`threads`: what further workers cost and bring, beside another build and other servers.
+"""`threads`: how Tarn scales from one worker to many, beside the I/O threads of its peers.
 
-Servers and load share two cores. Each row is measured with each number of threads, one run right
-after the other. A ratio is computed per round, and the median over the rounds counts.
+Servers and load generators share all cores. Each row is measured with each number of threads, one run right after the
+other. A ratio is computed per round, and the median over the rounds counts. threads_report.py renders the results.
 """
 
+import concurrent.futures
 import contextlib
 import os
 import re
 import statistics
 import time
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, Optional
 
-from peers import Bench, Program, in_turns
-from persistence import ALL_CORES, NO_REWRITES
+import threads_report
+from cpu import progress
+from peers import TARN, Bench, Program, in_turns
+from persistence import NO_REWRITES
 from rows import KEYS
-from server import Refused, Server
+from server import Refused, Server, is_like_redis
+from threads_report import Result, Results, Setup, ratio_of
 
-Result = dict[str, float]
-Results = dict[tuple[str, str], list[Result]]  # (contender's name, threads) -> a result per round
-
-THREADS = ("1", "2", "4")
+WORKERS_MAX = 64
 JUDGED_THREADS = ("1", "4")
+CONNECTIONS_MIN = 50
+CONNECTIONS_PER_CORE = 8
+WARMUP_SECONDS = 0.3  # for each second of --seconds
 DEFAULT_LOG = ("--appendonly", "yes") + NO_REWRITES
 CLOSE_SECONDS_MAX = 10
 
@@ -47,6 +52,14 @@ class Row:
     has_log: bool = False
 
     @property
+    def title(self) -> str:
+        count = self.words.count("#")
+        return (self.words.split()[0] + (f" of {count} keys" if count > 1 else "")
+                + (f", pipeline {self.pipeline}" if self.pipeline > 1 else ", no pipeline")
+                + {"random": "", "own": ", keys of the connection's worker", "hot": ", one key"}[self.keys]
+                + (", WAL on" if self.has_log else ""))
+
+    @property
     def fill_words(self) -> tuple[str, ...]:
         is_counter = self.words == INCR
         return ("--prefix", "cnt:" if is_counter else "key:",
@@ -55,10 +68,15 @@ class Row:
 
 ROWS = (
     Row("get1", GET, 1, 1.10),
-    Row("get16", GET, 16, 1.25),
-    Row("incr16", INCR, 16, 1.25),
-    Row("mget1", MGET, 1, 1.15),
+    Row("get16", GET, 16, 1.3),
+    Row("set1", SET, 1, 1.10),
+    Row("set16", SET, 16, 1.3),
+    Row("mget1", MGET, 1, 1.10),
     Row("mget16", MGET, 16, 1.5),
+)
+# These rows run only if --rows names them, or together with all other benchmarks.
+FURTHER_ROWS = (
+    Row("incr16", INCR, 16, 1.3),
     Row("mset1", MSET, 1, 1.2),
     Row("mset16", MSET, 16, 1.2),
     Row("set16-log", SET, 16, has_log=True),
@@ -73,24 +91,59 @@ ROWS = (
 )
 
 
+def is_tarn(contender: Program) -> bool:
+    return not contender.command and not is_like_redis(contender.binary)
+
+
 def takes(contender: Program, row: Row) -> bool:
     """Whether the row can be measured on it: some rows need Tarn's workers or its log."""
-    return not contender.command or (row.keys != "own" and not row.has_log)
+    return is_tarn(contender) or (row.keys != "own" and not row.has_log)
 
 
 def contenders_of(bench: Bench) -> list[Program]:
-    """Tarn, the build of --before, and the servers of --peer."""
-    contenders = [Program("tarn", bench.tarn)]
+    """Tarn, the build of --before, and the peers."""
+    contenders = [Program(TARN, bench.tarn)]
     if bench.options.before:
         if not os.access(bench.options.before, os.X_OK):
             raise RuntimeError(f"--before: {bench.options.before} is not a program")
         contenders.append(Program("before", bench.options.before))
     for peer in bench.peers:
-        if peer.command:
-            if "{threads}" not in peer.command:
-                raise RuntimeError(f"threads: --peer needs {{threads}}: {peer.command}")
-            contenders.append(peer)
-    return contenders
+        if peer.command and "{threads}" not in peer.command:
+            raise RuntimeError(f"threads: --peer needs {{threads}}: {peer.command}")
+    return contenders + bench.peers
+
+
+def thread_counts(cores: int) -> list[int]:
+    """The powers of two below the number of cores, and that number."""
+    last = min(cores, WORKERS_MAX)
+    return [1 << power for power in range((last - 1).bit_length())] + [last]
+
+
+def setup_of(bench: Bench) -> Setup:
+    """Sizes the load for this machine. All servers and thread counts get the same load."""
+    cores = threads_report.usable_cores()
+    counts = thread_counts(cores)
+    if bench.options.workers:
+        words = bench.options.workers.split(",")
+        if not all(word.isdecimal() and 1 <= int(word) <= WORKERS_MAX for word in words):
+            raise RuntimeError(f"--workers: threads needs numbers from 1 to {WORKERS_MAX}, such as 1,2,4")
+        counts = [int(word) for word in words]
+    elif "all" in bench.options.what:
+        counts += [int(count) for count in JUDGED_THREADS]
+    generators = bench.options.generators or max(1, cores // 2)
+    connections = max(1, max(CONNECTIONS_MIN, CONNECTIONS_PER_CORE * cores) // generators)
+    return Setup(cores=cores, threads=[str(count) for count in sorted(set(counts))], generators=generators,
+                 connections=connections, keys=bench.keys or KEYS, rounds=bench.rounds, seconds=bench.seconds)
+
+
+def start(contender: Program, threads: str, has_log: bool) -> Server:
+    """Starts a server with so many workers or I/O threads, on all cores."""
+    extra = ["--bind", "127.0.0.1", *(DEFAULT_LOG if has_log else ())]
+    if is_like_redis(contender.binary):
+        extra += ["--io-threads", threads]
+        if re.search(r" [67]\.", contender.name):  # By default, these versions only write in their I/O threads.
+            extra += ["--io-threads-do-reads", "yes"]
+    return contender.start(os.sched_getaffinity(0), threads, extra)
 
 
 def chosen(bench: Bench, names: list[str]) -> list[str]:
@@ -116,9 +169,29 @@ def next_worker(server: Server) -> int:
     return (clients.index(1) + 1) % len(clients)
 
 
-def load_words(bench: Bench, row: Row, number: int) -> list[Any]:
-    return ["--words", row.words, "--pipeline", row.pipeline, "--seconds", bench.seconds,
-            "--keys", 1 if row.keys == "hot" else bench.keys or KEYS, "--seed", number + 1]
+def merged(results: list[Result]) -> Result:
+    """Combines the results of load generators that ran at the same time. Each has seen the server's whole CPU time."""
+    per_second = sum(result["per_second"] for result in results)
+    busy = statistics.mean(result["busy"] for result in results)
+    return {"per_second": per_second, "busy": busy, "cpu_us": busy * 1e6 / per_second, "generators": len(results),
+            "misses": sum(result["misses"] for result in results),
+            **{field: max(result[field] for result in results) for field in ("p99_us", "load_busy")}}
+
+
+def load(bench: Bench, setup: Setup, server: Server, row: Row, number: int) -> Result:
+    """One run of all load generators."""
+    generators = setup.generators
+    words: list[Any] = ["--words", row.words, "--pipeline", row.pipeline, "--seconds", setup.seconds,
+                        "--warmup", WARMUP_SECONDS * setup.seconds, "--keys", 1 if row.keys == "hot" else setup.keys]
+    if row.keys == "own":
+        # The order of the connections decides their workers, so one generator must open all of them.
+        generators = 1
+        words += [*row.fill_words[:2], "--parts", len(worker_counts(server, "clients")), "--part", next_worker(server),
+                  "--parts-in-turn"]
+    words += ["--connections", setup.connections * setup.generators // generators]
+    with concurrent.futures.ThreadPoolExecutor(generators) as pool:
+        return merged(list(pool.map(lambda seed: bench.load(server, *words, "--seed", seed + 1, core=-1),
+                                    range(number * generators, (number + 1) * generators))))
 
 
 def fill(bench: Bench, server: Server, rows: list[Row]) -> None:
@@ -127,57 +200,59 @@ def fill(bench: Bench, server: Server, rows: list[Row]) -> None:
         bench.fill(server, *words, "--keys", 1 if is_hot else bench.keys or KEYS, core=-1)
 
 
-def tarn_measure(bench: Bench, server: Server, row: Row, number: int) -> Result:
+def tarn_measure(bench: Bench, setup: Setup, server: Server, row: Row, number: int) -> Result:
     """One run. "stores_busy" of the result is per 100 requests."""
-    words = load_words(bench, row, number)
     requests, busy = worker_counts(server, "requests"), worker_counts(server, "stores_busy")
-    if row.keys == "own":
-        words += [*row.fill_words[:2], "--parts", len(requests), "--part", next_worker(server),
-                  "--parts-in-turn"]
-    result = bench.load(server, *words, core=-1)
+    result = load(bench, setup, server, row, number)
     result["stores_busy"] = (100 * (sum(worker_counts(server, "stores_busy")) - sum(busy))
                              / (sum(worker_counts(server, "requests")) - sum(requests)))
     return result
 
 
-def measure(bench: Bench, contender: Program, server: Server, row: Row, number: int) -> list[Result]:
+def measure(bench: Bench, setup: Setup, contender: Program, server: Server, row: Row, number: int) -> list[Result]:
     """One run, or none if a peer refuses the command. The load generator has printed the error."""
-    if contender.command:
+    if is_tarn(contender):
+        result = tarn_measure(bench, setup, server, row, number)
+    else:
         try:
-            result = bench.load(server, *load_words(bench, row, number), core=-1)
+            result = load(bench, setup, server, row, number)
         except Refused:
             return []
-    else:
-        result = tarn_measure(bench, server, row, number)
     if result["misses"] > 0:
         raise RuntimeError(f"{row.name}: {contender.name} has lost keys")
     return [result]
 
 
-def rounds_run(bench: Bench, entrants: list[tuple[Program, str]], results: dict[Row, Results],
+def servers_start(bench: Bench, entrants: list[tuple[Program, str]], rows: list[Row],
+                  stack: contextlib.ExitStack) -> dict[tuple[Program, str], Server]:
+    """Starts and fills the servers for these rows. A peer that fails is left out."""
+    servers = {}
+    for contender, threads in entrants:
+        taken = [row for row in rows if takes(contender, row)]
+        try:
+            if taken:
+                server = stack.enter_context(start(contender, threads, taken[0].has_log))
+                fill(bench, server, taken)
+                servers[contender, threads] = server
+        except RuntimeError as error:
+            if contender not in bench.peers:
+                raise
+            print(f"{contender.name} failed with a thread count of {threads}: {error}", flush=True)
+    return servers
+
+
+def rounds_run(bench: Bench, setup: Setup, entrants: list[tuple[Program, str]], results: dict[Row, Results],
                numbers: list[int]) -> None:
     """These rounds of rows that can share servers, with one set of processes."""
     with contextlib.ExitStack() as stack:
-        servers = {}
-        for contender, threads in entrants:
-            rows = [row for row in results if takes(contender, row)]
-            if rows:
-                server = stack.enter_context(contender.start(ALL_CORES, threads, DEFAULT_LOG if rows[0].has_log else ()))
-                fill(bench, server, rows)
-                servers[contender, threads] = server
+        servers = servers_start(bench, entrants, list(results), stack)
         for number in numbers:
             for row, of_row in results.items():
+                progress(f"round {number + 1} of {setup.rounds}: {row.title}")
                 for contender, threads in in_turns([key for key in servers if takes(key[0], row)], number):
-                    of_row.setdefault((contender.name, threads), []).extend(
-                        measure(bench, contender, servers[contender, threads], row, number))
-
-
-def median_of(runs: list[Result], field: str) -> float:
-    return statistics.median(run[field] for run in runs)
-
-
-def ratio_of(runs: list[Result], others: list[Result], field: str) -> float:
-    return statistics.median(run[field] / other[field] for run, other in zip(runs, others))
+                    of_row[contender.name, threads] += measure(bench, setup, contender, servers[contender, threads],
+                                                               row, number)
+        progress("")
 
 
 def verdict(bench: Bench, name: str, figure: float, target: Optional[float], at_least: bool = False) -> str:
@@ -186,65 +261,46 @@ def verdict(bench: Bench, name: str, figure: float, target: Optional[float], at_
     return f"{figure:>7.2f} {judged:<11}"
 
 
-def scaling_line(bench: Bench, row: Row, name: str, runs: dict[str, list[Result]]) -> str:
-    """One contender with each number of threads."""
-    threads = list(runs)
-    first, last = runs[threads[0]], runs[threads[-1]]
-    is_judged = name == "tarn" and (threads[0], threads[-1]) == JUDGED_THREADS
-    gain_target = LOG_THROUGHPUT_TARGET if is_judged and row.has_log and row.keys == "random" else None
-    return (f"{row.name:<16}{name:<14}"
-            + "".join(f"{median_of(one, 'cpu_us'):>8.3f}" for one in runs.values())
-            + verdict(bench, f"threads-{row.name}", ratio_of(last, first, "cpu_us"),
-                      row.target if is_judged else None)
-            + "".join(f"{median_of(one, 'per_second') / 1e3:>7.0f}" for one in runs.values())
-            + verdict(bench, f"threads-{row.name}-throughput", ratio_of(last, first, "per_second"),
-                      gain_target, at_least=True)
-            + (f"{median_of(last, 'stores_busy'):>7.2f}" if "stores_busy" in last[0] else ""))
-
-
-def comparison_line(bench: Bench, row: Row, other: Program, results: Results) -> str:
-    """Tarn's CPU per command, of the other's with as many threads."""
-    line = f"{'':<16}tarn / {other.name}, CPU:"
-    for (name, threads), runs in sorted(results.items(), key=lambda item: (len(item[0][1]), item[0])):
-        if name != other.name:
-            continue
-        target = None
-        if row.keys == "random" and other.command:
-            target = PEER_TARGETS[row.pipeline]
-        elif row.keys == "random" and threads == "1":
-            target = BEFORE_TARGET
-        line += f"  with {threads}" + verdict(bench, f"threads-{row.name}-{name}-{threads}",
-                                              ratio_of(results["tarn", threads], runs, "cpu_us"), target)
-    return line
-
-
-def row_print(bench: Bench, row: Row, entrants: list[tuple[Program, str]], results: Results) -> None:
-    for contender in dict.fromkeys(contender for contender, _ in entrants if takes(contender, row)):
-        runs = {threads: results[contender.name, threads] for one, threads in entrants if one == contender}
-        if any(len(one) != bench.rounds for one in runs.values()):
-            print(f"{row.name:<16}{contender.name:<14}failed")
-            continue
-        print(scaling_line(bench, row, contender.name, runs).rstrip(), flush=True)
-        if contender.name != "tarn":
-            print(comparison_line(bench, row, contender, results).rstrip(), flush=True)
+def row_judge(bench: Bench, row: Row, contenders: list[Program], results: Results) -> None:
+    """Compares Tarn's results with its targets, for the summary of the run."""
+    if row.keys != "random":
+        return
+    one, four = (results.get((TARN, threads)) for threads in JUDGED_THREADS)
+    if one and four:
+        bench.judge(f"threads-{row.name}", ratio_of(four, one, "cpu_us"), row.target)
+        bench.judge(f"threads-{row.name}-throughput", ratio_of(four, one, "per_second"),
+                    LOG_THROUGHPUT_TARGET if row.has_log else None, at_least=True)
+    peers = [contender.name for contender in contenders if not is_tarn(contender)]
+    for (name, threads), runs in results.items():
+        if len(runs) == bench.rounds and (name in peers or (name, threads) == ("before", "1")):
+            bench.judge(f"threads-{row.name}-{name}-{threads}", ratio_of(results[TARN, threads], runs, "cpu_us"),
+                        PEER_TARGETS[row.pipeline] if name in peers else BEFORE_TARGET)
 
 
 def run(bench: Bench) -> None:
-    threads = bench.options.workers.split(",") if bench.options.workers else THREADS
-    entrants = [(contender, count) for contender in contenders_of(bench) for count in threads]
-    names = chosen(bench, [row.name for row in ROWS])
-    print("\nthreads: server and load on the same two cores, 50 connections. Ratios: the last number "
-          "of threads to the first.\nbusy: how often a store was not free, per 100 requests\n"
-          f"{'':<30}{'CPU per command, us':<{8 * len(threads) + 19}}thousand commands a second\n"
-          f"{'load':<16}{'server':<14}" + "".join(f"{count:>8}" for count in threads)
-          + f"{'ratio':>7} {'target':<11}" + "".join(f"{count:>7}" for count in threads)
-          + f"{'ratio':>7} {'target':<11}{'busy':>7}", flush=True)
-    rounds = list(range(bench.rounds))
+    """Measures the rows, prints the report, and writes it to the --output directory."""
+    setup, contenders = setup_of(bench), contenders_of(bench)
+    entrants = [(contender, count) for contender in contenders for count in setup.threads]
+    rows = ROWS + FURTHER_ROWS if bench.options.rows or "all" in bench.options.what else ROWS
+    names = chosen(bench, [row.name for row in rows])
+    results: dict[Row, Results] = {
+        row: {(contender.name, count): [] for contender, count in entrants if takes(contender, row)}
+        for row in rows if row.name in names}
+    path = Path(bench.options.output) / "threads.md"
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        raise RuntimeError(f"--output: {error}") from error
+    introduction = threads_report.introduction(setup, contenders)
+    seconds = sum(map(len, results.values())) * setup.rounds * setup.seconds * (1 + WARMUP_SECONDS)
+    print(f"\nthreads: the measurements take at least {seconds:.0f} seconds. Keep the machine idle.", flush=True)
+    rounds = list(range(setup.rounds))
     for has_log in (False, True):
-        results: dict[Row, Results] = {row: {} for row in ROWS
-                                       if row.name in names and row.has_log == has_log}
         # The place of a process's memory moves its figures: each round has new ones, if there is time.
         for numbers in [rounds] if bench.quick else [[number] for number in rounds]:
-            rounds_run(bench, entrants, results, numbers)
-        for row, of_row in results.items():
-            row_print(bench, row, entrants, of_row)
+            rounds_run(bench, setup, entrants, {row: results[row] for row in results if row.has_log == has_log}, numbers)
+    for row, of_row in results.items():
+        row_judge(bench, row, contenders, of_row)
+    text = introduction + threads_report.body(setup, {row.title: of_row for row, of_row in results.items()})
+    print(f"\n{text}\nThis report is also in {path}", flush=True)
+    path.write_text(text, encoding="utf-8")

@@ -18,7 +18,8 @@ from replication import attach, is_synced, wait_until
 from peers import Bench, in_turns
 from rows import KEYS
 from server import Server, free_port, store_start
-from threads import DEFAULT_LOG, GET, SET, Result, chosen, median_of, ratio_of, verdict
+from threads import DEFAULT_LOG, GET, SET, chosen, verdict
+from threads_report import Result, median_of, ratio_of
 
 # A row measures one round on its servers.
 Measure = Callable[[str, int], Result]
