@@ -79,6 +79,19 @@ static void plan_gather(const struct worker *worker, const struct connection *co
     to_worker(worker, part == node->worker_count ? worker->index : part, route);
 }
 
+/* MGET and EXISTS run in steps, unless they are short and their home has locked all stores for
+ * earlier requests. Steps would then only add work for each key. */
+static void plan_steps(const struct worker *worker, const struct connection *connection,
+                       struct request *request, struct route *route) {
+    if (worker->locks.usable == node_all_workers(worker->node) && connection->home == worker &&
+        executor_is_short(request->command->command, request->args_count)) {
+        route->stores = worker->locks.usable;
+    } else {
+        request->tries++;
+        route->kind = ROUTE_IN_STEPS;
+    }
+}
+
 /* The stores that SCAN or CLUSTERSCAN needs, as far as the locked stores tell. */
 static uint64_t stores_of_scan(const struct worker *worker, const struct connection *connection,
                                const struct request *request) {
@@ -119,8 +132,7 @@ static bool plan(const struct worker *worker, const struct connection *connectio
         route->is_scan = true;
     } else if (request->tries < ROUTE_TRIES_IN_STEPS && steps_are_possible(worker, request) &&
                !tracking_is_ordered(connection)) {
-        request->tries++;
-        route->kind = ROUTE_IN_STEPS;
+        plan_steps(worker, connection, request, route);
     } else {
         const struct queued_command asked = request_command(connection, request);
         route->stores = route_key_stores(node, &asked);

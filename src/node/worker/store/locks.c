@@ -65,7 +65,10 @@ static void leave(struct worker *worker, struct worker *owner) {
     struct store *store = worker_store(owner);
     bool has_chores = !list_is_empty(&store->graveyard) || !list_is_empty(&store->watches.ready);
     tick_work_leave(&worker->work, store);
-    compacting_take_growth(worker, store);
+    /* A write would take this cache line, which every lookup reads, from all other cores. */
+    if (store->heap.grown_bytes != 0) {
+        compacting_take_growth(worker, store);
+    }
     removal_note_keys(owner);
     owner->locks.changed = worker->gate.appended;
     unsigned state =
@@ -209,7 +212,10 @@ void locks_release(struct worker *worker) {
     locks->usable = 0;
     if (atomic_load_explicit(&locks->is_asked, memory_order_relaxed)) {
         atomic_store_explicit(&locks->is_asked, false, memory_order_relaxed);
-        locks->is_contended = true;
+        /* Two workers that made each other contended would never take turns again. So a request
+         * for the locks lasts for the tick only while a third worker waits. */
+        locks->is_contended |=
+            atomic_load_explicit(&worker->node->counters.lock_waiters, memory_order_relaxed) != 0;
     }
 }
 

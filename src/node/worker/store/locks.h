@@ -21,8 +21,9 @@
  *
  * A lock costs a cache line from another core. So a worker keeps its locks through a group of short
  * commands, and one other worker waits for the end of that group. If a second one has to wait, or
- * the group takes long, they ask for the locks. For the rest of their ticks, those who asked or
- * were asked release their locks after each request.
+ * the group takes long, they ask for the locks. A worker that has asked releases its locks after
+ * each request, for the rest of its tick. A worker that was asked releases them once, and does so
+ * for the rest of its tick only if some worker is waiting for the end of a group.
  *
  * With one worker, and for the executor of a stop, all stores are usable without a lock.
  */

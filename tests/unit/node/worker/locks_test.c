@@ -5,6 +5,11 @@
 #include "core/commands/keyspace/generic.h"
 
 static void read_beside_writer(struct call *call);
+
+static void tell_steps(struct call *call) {
+    reply_integer(call->reply, call->steps != NULL);
+}
+
 static const struct command own_commands[] = {
     {
         .name = "readbeside",
@@ -13,6 +18,14 @@ static const struct command own_commands[] = {
         .rules = RULE_READS_IN_STEPS,
         .keys = {{.flags = KEY_RO, .begin = 1, .last = -1, .step = 1}},
         .run = read_beside_writer,
+    },
+    {
+        .name = "insteps",
+        .arity = -2,
+        .flags = COMMAND_READONLY | COMMAND_FAST,
+        .rules = RULE_READS_IN_STEPS,
+        .keys = {{.flags = KEY_RO, .begin = 1, .last = -1, .step = 1}},
+        .run = tell_steps,
     },
     {0},
 };
@@ -57,6 +70,12 @@ static uint64_t commands_of(struct workers *workers, uint32_t i) {
     return workers_at(workers, i)->executor.commands_processed;
 }
 
+/* Asks for worker 0's locks, as a second waiting worker does. */
+static void make_crowded(struct workers *workers) {
+    atomic_store(&workers->node.counters.lock_waiters, 1);
+    atomic_store(&workers_at(workers, 0)->locks.is_asked, true);
+}
+
 START_TEST(requests_run_where_they_were_read_if_their_stores_are_free) {
     struct workers *workers = three_workers();
     struct peer peer = peer_new(workers, 0);
@@ -93,7 +112,9 @@ START_TEST(a_store_is_locked_once_for_a_pipeline_unless_another_worker_asks_for_
     struct peer peer = peer_new(workers, 0);
     for (int round = 0; round < 2; round++) {
         locks->borrowed = 0;
-        atomic_store(&locks->is_asked, round == 1);
+        if (round == 1) {
+            make_crowded(workers);
+        }
         for (int i = 0; i < 3 * REQUESTS_MAX; i++) {
             peer_say(&peer, "INCR a\r\n");
         }
@@ -101,6 +122,37 @@ START_TEST(a_store_is_locked_once_for_a_pipeline_unless_another_worker_asks_for_
         ck_assert(round == 0 ? locks->borrowed == 1 : locks->borrowed >= 3 * REQUESTS_MAX);
     }
     ck_assert_uint_eq(commands_of(workers, 0), 6 * REQUESTS_MAX);
+    workers_free(workers);
+    close(peer.fd);
+}
+END_TEST
+
+START_TEST(a_worker_that_is_asked_while_no_other_waits_releases_its_locks_once) {
+    struct workers *workers = three_workers();
+    struct locks *locks = &workers_at(workers, 0)->locks;
+    struct peer peer = peer_new(workers, 0);
+    locks->borrowed = 0;
+    atomic_store(&locks->is_asked, true);
+    for (int i = 0; i < REQUESTS_MAX; i++) {
+        peer_say(&peer, "INCR a\r\n");
+    }
+    workers_tick(workers, 0);
+    ck_assert_uint_eq(commands_of(workers, 0), REQUESTS_MAX);
+    ck_assert_uint_eq(locks->borrowed, 2);
+    workers_free(workers);
+    close(peer.fd);
+}
+END_TEST
+
+START_TEST(a_short_read_needs_no_steps_while_its_worker_has_all_stores) {
+    struct workers *workers = three_workers();
+    struct peer peer = peer_new(workers, 0);
+    peer_say(&peer, "INSTEPS b c\r\n");
+    workers_tick(workers, 0);
+    peer_expect(&peer, ":1\r\n");
+    peer_say(&peer, "INSTEPS b c a\r\nINSTEPS a a a a a a a a a a a a a a a a a\r\n");
+    workers_tick(workers, 0);
+    peer_expect(&peer, ":0\r\n:1\r\n");
     workers_free(workers);
     close(peer.fd);
 }
@@ -326,7 +378,7 @@ START_TEST(a_read_in_steps_runs_again_if_a_key_has_changed_behind_it) {
     struct peer peer = peer_new(workers, 0);
     peer_say(&peer, "READBESIDE b c a\r\n");
     /* A worker that nobody asks would keep all three stores, and read in one step. */
-    atomic_store(&workers_at(workers, 0)->locks.is_asked, true);
+    make_crowded(workers);
     workers_tick(workers, 0);
     peer_expect(&peer, ":2\r\n");
     workers_free(workers);
@@ -385,6 +437,8 @@ int main(void) {
         requests_run_where_they_were_read_if_their_stores_are_free,
         one_worker_takes_no_lock,
         a_store_is_locked_once_for_a_pipeline_unless_another_worker_asks_for_it,
+        a_worker_that_is_asked_while_no_other_waits_releases_its_locks_once,
+        a_short_read_needs_no_steps_while_its_worker_has_all_stores,
         a_busy_store_holds_up_only_requests_that_need_it,
         a_store_that_its_worker_waits_for_goes_to_that_worker_next,
         nobody_travels_to_a_stalled_worker_or_heeds_its_reservation,
