@@ -68,13 +68,17 @@ static void ask(const struct scene *scene, const char *command, const char *want
     await(scene, &scene->other, wanted);
 }
 
+/* The packs of a list are taken whole, so only their bytes count as work. */
+#define PADDING                                                                                    \
+    "-0123456789abcdefghijklmnopqrstuvwxyz-0123456789abcdefghijklmnopqrstuvwxyz-0123456789abcdefgh"
+
 static const struct model {
     const char *before; /* of each element's number */
     const char *behind;
     const char *last; /* a command behind all elements */
 } models[] = {
     {"SADD model member:", "", "PING"},
-    {"RPUSH model element:", "", "PING"},
+    {"RPUSH model element:", PADDING, "PING"},
     {"ZADD model 1.5 member:", "", "PING"},
     {"HSET model field:", " value", "PING"},
     {"HSET model field:", " value", "HPEXPIREAT model 4000000000000 FIELDS 1 field:7"},
