@@ -206,6 +206,16 @@ static bool wait_for_retry(struct migrate *migrate) {
     return !atomic_load(&migrate->is_stopping);
 }
 
+/* Whether one of the job's keys is held. The job itself holds none between its attempts. */
+static bool has_held_key(const struct migrate_job *job) {
+    for (uint32_t i = 0; i < job->plan.keys_count; i++) {
+        if (key_holds_has_key(job->migrate->node, job->keys[i].hold.key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 enum migrate_result migrate_begin(struct migrate_job *job, enum migrate_step step) {
     struct migrate *migrate = job->migrate;
     job->ticket_us = clock_monotonic_us();
@@ -213,8 +223,14 @@ enum migrate_result migrate_begin(struct migrate_job *job, enum migrate_step ste
         const enum migrate_result result = migrate_step(job, step);
         const bool waits =
             result == MIGRATE_LOCKED || (result == MIGRATE_CLASH && job->worker == NULL);
-        if (!waits || !wait_for_retry(migrate)) {
-            return result;
+        /* An attempt can stop all workers, so after a clash the next one waits for the keys. */
+        do {
+            if (!waits || !wait_for_retry(migrate)) {
+                return result;
+            }
+        } while (result == MIGRATE_CLASH && has_held_key(job));
+        if (result == MIGRATE_CLASH) {
+            job->ticket_us = clock_monotonic_us();
         }
     }
 }
