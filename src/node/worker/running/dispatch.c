@@ -413,7 +413,7 @@ static void run_gather(struct worker *worker, struct connection *connection,
     if (is_pubsub && gather.store_count > 1) {
         notices_exchange(node); /* Events of earlier writes come before the message. */
     }
-    /* The last part logs a message for replicas, and that record belongs into this worker's
+    /* The last part logs a message for replicas, and that record belongs in this worker's
      * batch. */
     const uint32_t first =
         (command->command->command->flags & COMMAND_MAY_REPLICATE) != 0 ? worker->index + 1 : 0;
