@@ -300,9 +300,11 @@ static void snapshot_stall(const struct sync *sync) {
     sync->faults->calls[INJECTION_DIRECTORY].stall = true;
     EXPECT_PART(sync->client, "+Background", "BGSAVE");
     eventually_int(sync->faults->calls[INJECTION_DIRECTORY].waiting, >=, 1);
-    /* Each request lets the worker take a step, until the queue is full. */
+    /* Each request lets the worker take a step, until the queue is full. Frequent requests would
+     * count as load, and a paced snapshot leaves most of its queue free. */
     for (int i = 0; i < 1000; i++) {
         EXPECT(sync->client, "+PONG", "PING");
+        usleep(2000); /* pacing */
     }
 }
 
