@@ -49,8 +49,8 @@ static inline struct member member_at(struct span pattern, size_t place) {
 }
 
 /* Matches a class such as [a-z], where `pattern` starts after the opening bracket. Returns the
- * number of pattern bytes up to and including the closing one. As in redis-server, a class that does
- * not end takes the rest of the pattern, and an escaped byte never folds its case. */
+ * number of pattern bytes up to and including the closing one. As in redis-server, a class that
+ * does not end takes the rest of the pattern, and an escaped byte never folds its case. */
 static size_t class_match(struct span pattern, char byte, bool nocase, bool *matches) {
     const bool inverted = pattern.length != 0 && pattern.bytes[0] == '^';
     size_t place = inverted;
@@ -113,8 +113,8 @@ static inline bool seek_literal(struct span pattern, struct span text, struct gl
 }
 
 /* Matches until the result is known or the work is spent. Every element but a star takes exactly
- * one byte, so only the last star can still profit from taking more. That bounds the work by pattern
- * length x text length. */
+ * one byte, so only the last star can still profit from taking more. That bounds the work by
+ * pattern length x text length. */
 __attribute__((always_inline)) static inline enum glob_result
 match(struct span pattern, struct span text, bool nocase, struct glob_progress *at, int64_t *work) {
     if (text.length == 0) {

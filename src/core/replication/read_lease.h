@@ -13,8 +13,8 @@
  *  2. A new holder serves once it has applied the log up to `from`, the log's end at its grant.
  *  3. A holder's own replies wait for the watermark that the primary tells. So no client sees a
  *     write at one copy, and then misses it at another.
- *  4. A primary grants only under its own lease (node/worker/state/lease.h). With its first lease it
- *     keeps the watermark at 0 for the length of a read lease, because its predecessor may have
+ *  4. A primary grants only under its own lease (node/worker/state/lease.h). With its first lease
+ *     it keeps the watermark at 0 for the length of a read lease, because its predecessor may have
  *     granted one.
  *  5. A slot leaves the shard only when each holder's map shows the move: lease_limits.map_index.
  *  6. A holder that falls behind gets no renewal. So it holds up replies for about one lease.

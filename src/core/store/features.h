@@ -30,7 +30,8 @@
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new
  * once every node of its map knows it (core/cluster/member/member.h), a primary without a cluster
- * while all of its replicas do. Until then such a command is refused (node/worker/state/features.h).
+ * while all of its replicas do. Until then such a command is refused
+ * (node/worker/state/features.h).
  */
 #ifndef TARN_STORE_FEATURES_H
 #define TARN_STORE_FEATURES_H

@@ -4,9 +4,9 @@
  * connection remembers the version that it saw; at EXEC an equal version means that nobody changed
  * the key.
  *
- * Commands that wait for a key (node/worker/running/waiter.h): each key has a queue of them, the oldest
- * first. An effect on a key with a queue makes it ready: it joins the list of ready keys, and the
- * worker serves its queue before it runs another command.
+ * Commands that wait for a key (node/worker/running/waiter.h): each key has a queue of them, the
+ * oldest first. An effect on a key with a queue makes it ready: it joins the list of ready keys,
+ * and the worker serves its queue before it runs another command.
  *
  * Cost for keys that nobody looks at: one compare with zero per effect.
  */

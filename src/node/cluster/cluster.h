@@ -276,8 +276,8 @@ uint64_t cluster_slot_keys(const struct server *server, uint16_t slot);
 bool cluster_has_loaded(const struct cluster_seat *seat);
 /* Whether the node is a primary that may append to its WAL. Under a stop. */
 bool cluster_is_writer(const struct cluster_seat *seat);
-/* Writes a slots note if the map or the role has made one due (node/worker/store/notes.h). `before` has
- * the whole slots of the former map. Under a stop. */
+/* Writes a slots note if the map or the role has made one due (node/worker/store/notes.h). `before`
+ * has the whole slots of the former map. Under a stop. */
 void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before);
 /* Deletes a replica's data once CLUSTER RESET has made the node a lone primary, as Redis does.
  * A new or reset node also deletes its transaction records. Called under a stop, after a successful

@@ -1,5 +1,5 @@
-/* Connects the workers' evidence of unsafe scripts (node/worker/request/script_evidence.h) to the other
- * nodes (core/cluster/member/decisions/config/member_scripts.h), to a file, and to CLUSTER
+/* Connects the workers' evidence of unsafe scripts (node/worker/request/script_evidence.h) to the
+ * other nodes (core/cluster/member/decisions/config/member_scripts.h), to a file, and to CLUSTER
  * UNSAFE-SCRIPTS.
  *
  * The file is advisory: a node that cannot read or write it logs a warning and continues. A helper

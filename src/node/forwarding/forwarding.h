@@ -2,8 +2,8 @@
  *
  *   client -> front: forwarder -> inlet -> link -> outlet -> connection at the owner
  *
- * The worker calls these functions through node/worker/state/remote.h: one before each request, and three
- * stages of the tick. A worker that has never forwarded pays one comparison for each.
+ * The worker calls these functions through node/worker/state/remote.h: one before each request, and
+ * three stages of the tick. A worker that has never forwarded pays one comparison for each.
  *
  * Thread: the worker's, or a thread for which the worker stands still.
  */

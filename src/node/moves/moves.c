@@ -243,7 +243,8 @@ bool moves_step(struct moves *moves) {
     }
     const int64_t now_ms = moves->replicator->now_ms;
     moves->has_more = false;
-    /* The workers' lanes rest while they wait for the CPU budget, and only this thread wakes them. */
+    /* The workers' lanes rest while they wait for the CPU budget, and only this thread wakes
+     * them. */
     const bool is_paced = moves->sides_count > 0 && pacer_applies(moves->node->pacer);
     if (is_paced) {
         replicator_poll_pacer(moves->replicator);

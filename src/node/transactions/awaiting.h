@@ -6,8 +6,8 @@
  * The wait takes nothing (carry-await, core/commands/keyspace/carriage.h). Only a try does, and
  * under pins on all keys. So the command takes one element, once, from the first of its keys that
  * has one. A shard that has ended the wait serves no later waiter of a list, sorted set or consumer
- * group until the try is over (node/worker/running/waiter.h). A client that has not waited may still be
- * quicker, and then the command waits on.
+ * group until the try is over (node/worker/running/waiter.h). A client that has not waited may
+ * still be quicker, and then the command waits on.
  *
  * Thread: the connection's home.
  */

@@ -41,8 +41,9 @@ void compression_visit_begin(const struct place *place);
  * that begins a visit without a copy: the sweep would pass many compressed keys to find the
  * value. */
 void compression_visit_written(const struct place *place, size_t heap_bytes_before);
-/* Ends the oldest visit, which must exist. If `returns` is set, the value is compressed again unless
- * it is spared. Returns the work, in the unit of COMPRESSION_STEP_WORK. Never inside a command. */
+/* Ends the oldest visit, which must exist. If `returns` is set, the value is compressed again
+ * unless it is spared. Returns the work, in the unit of COMPRESSION_STEP_WORK. Never inside a
+ * command. */
 size_t compression_visit_end(struct store *store, bool returns);
 /* Makes the oldest visit, which must exist, the newest if its value is costly, is still in use, and
  * cannot be spared. Returns whether it did. */

@@ -239,7 +239,8 @@ static uint32_t add_database(struct tally *tally, struct worker *worker, uint32_
 
 /* ---- under a stop ---- */
 
-/* Brings the memory metrics up to date. Comes first, so that they exclude the tally's own memory. */
+/* Brings the memory metrics up to date. Comes first, so that they exclude the tally's own
+ * memory. */
 static void measure_memory(struct server *server) {
     struct node *node = &server->node;
     for (uint32_t i = 0; i < node->worker_count; i++) {

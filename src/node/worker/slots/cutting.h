@@ -21,7 +21,8 @@
  * an eighth of its time or so. Whole steps are for who is idle: from the second tick in a row that
  * found none. The first one may be a gap between requests and the answers that they wait for.
  * While the CPU budget applies (pacer.h), a worker pauses after each slice, if possible between two
- * slots. A snapshot's thread pauses too, so the workers stay CUTTING_PACED_BYTES ahead of it at most.
+ * slots. A snapshot's thread pauses too, so the workers stay CUTTING_PACED_BYTES ahead of it at
+ * most.
  */
 #ifndef TARN_WORKER_CUTTING_H
 #define TARN_WORKER_CUTTING_H

@@ -64,7 +64,8 @@ static bool count_pause(void *count) {
     return true;
 }
 
-/* Writes a snapshot with chunks of many sizes, and returns its bytes. PAUSES is a counter, or NULL. */
+/* Writes a snapshot with chunks of many sizes, and returns its bytes. PAUSES is a counter, or
+ * NULL. */
 static struct buffer write_chunks(struct written_node *node, void *pauses) {
     static char content[1024 * 1024];
     const struct snapshot_writer_plan plan = {.disk = node->home,

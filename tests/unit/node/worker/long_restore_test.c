@@ -70,7 +70,8 @@ static void ask(const struct scene *scene, const char *command, const char *want
 
 /* The packs of a list are taken whole, so only their bytes count as work. */
 #define PADDING                                                                                    \
-    "-0123456789abcdefghijklmnopqrstuvwxyz-0123456789abcdefghijklmnopqrstuvwxyz-0123456789abcdefgh"
+    "-0123456789abcdefghijklmnopqrstuvwxyz-0123456789abcdefghijklmnopqrstuvwxyz-"                  \
+    "0123456789abcdefgh"
 
 static const struct model {
     const char *before; /* of each element's number */
