@@ -112,7 +112,7 @@ static bool check_growth(struct copying *copying, struct call *call,
 
 /* ---- steps ---- */
 
-/* Begins an attempt. Returns false if the reply says that memory is lacking. */
+/* Starts an attempt to copy. If memory is short, replies with an error and returns false. */
 static bool begin(struct copying *copying, struct call *call, const struct copying_plan *plan) {
     copying->may_pause = copying->starts_left > 0;
     copying->checked_bytes = HEADROOM_SMALL_BYTES;

@@ -63,7 +63,7 @@ static inline void copying_init(struct copying *copying) {
     *copying = (struct copying){.clone.content = VALUE_CONTENT_EMPTY};
 }
 
-/* What a command does with the collection. */
+/* The ways in which a collection gets from the source key to the target key. */
 enum copying_kind {
     COPYING_HANDS_OVER, /* the target takes the source's own value */
     COPYING_REPLACES,   /* the target gets a clone, and the source is deleted */

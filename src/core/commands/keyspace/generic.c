@@ -376,7 +376,7 @@ static void copy(struct call *call) {
 }
 
 /* Moves a key between a spread and a whole database by one effect in each. A move of the key's slot
- * carries only the effect in the spread database. Returns as carry(). */
+ * carries only the effect in the sharded database. Returns as carry(). */
 static bool move_by_copy(struct call *call, struct place *source, struct place *target) {
     if (entry_is_cold(place_entry(source))) {
         cold_warm(source);

@@ -7,7 +7,7 @@
 /* What a node of RDB_TYPE_LIST_NODES holds. */
 enum { NODE_ELEMENT = 1, NODE_PACK = 2 };
 
-/* So many decoded elements are appended to the list together. */
+/* The number of decoded elements that are appended to the list in one call. */
 #define BATCH_ELEMENTS 128
 /* An element takes less than three times as much in a payload as in a pack. The worst case is a
  * number of 64 bits, which a payload has as text. */

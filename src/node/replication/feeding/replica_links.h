@@ -9,8 +9,8 @@
  *
  * When a link is filled, and when it ends by itself: feeding_step.h.
  *
- * What replicas report is read at once only while somebody may wait for it
- * (progress_await_begin()), else with each period.
+ * The replicas' reports are read immediately only while a request may be waiting for them
+ * (progress_await_begin()). Otherwise they are read once per period.
  *
  * Thread: the replicator's, but for replica_links_offer().
  */

@@ -16,7 +16,7 @@ void cluster_each_slot(const struct queued_command *command,
 
 /* Calls `visit` with each slot whose owner the command needs, if the connection runs it in that
  * database: cluster_owning_slot(). It follows MOVE, COPY and SWAPDB to their other database. A
- * script in a whole database needs SLOT_ANCHOR, also without keys. */
+ * script in an unsharded database needs SLOT_ANCHOR, also without keys. */
 void cluster_each_owning_slot(const struct connection *connection, uint32_t database,
                               const struct queued_command *command,
                               void (*visit)(void *context, uint16_t slot), void *context);

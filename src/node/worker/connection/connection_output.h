@@ -47,7 +47,7 @@ void connection_arrived(struct connection *connection);
 /* And what of its output was put aside. */
 void connection_pieces_free(struct connection *connection);
 
-/* What that takes of memory, for connection_memory_bytes(). */
+/* The memory that the output's pieces use, for connection_memory_bytes(). */
 size_t connection_pieces_memory(const struct connection *connection);
 
 /* The class whose output limits hold. */

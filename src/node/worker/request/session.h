@@ -50,7 +50,7 @@ const char *command_title(const struct command_entry *container, char title[COMM
 void session_reply_syntax_error(struct session *session);
 /* "ERR unknown subcommand or wrong number of arguments for 'x'. Try CONTAINER HELP." */
 void session_reply_usage_error(struct session *session);
-/* What is shown in place of an argument that nobody may see. */
+/* The text that is shown in place of a secret argument. */
 #define REDACTED_TEXT "(redacted)"
 
 static inline bool argument_is_redacted(uint64_t redacted, uint32_t i) {

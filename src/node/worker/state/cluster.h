@@ -79,7 +79,7 @@ struct cluster {
     bool awaits_peers; /* cluster-peers is set, and has not yet led to a cluster with slots */
 };
 
-/* Whether the map lets the anchor's primary add keys to whole databases. */
+/* Whether the map lets the anchor's primary add keys to unsharded databases. */
 static inline bool databases_are_open(const struct cluster *cluster) {
     const struct map *map = cluster->map;
     const struct map_slot *anchor = &map->slots[SLOT_ANCHOR];

@@ -131,7 +131,7 @@ void connection_end_wait_if_left(struct connection *connection) {
     }
 }
 
-/* Takes the loop's events of the socket. A connection with input is queued for the read stage. */
+/* Handles events on a client's socket. A connection with input is queued for the read stage. */
 static void readable(void *context, unsigned events) {
     struct connection *connection = context;
     struct worker *home = connection->home;
