@@ -216,21 +216,25 @@ static bool has_held_key(const struct migrate_job *job) {
     return false;
 }
 
+/* Sleeps until none of the job's keys is held, because an attempt can stop all workers. Returns
+ * false at shutdown. */
+static bool wait_for_keys(const struct migrate_job *job) {
+    while (wait_for_retry(job->migrate)) {
+        if (!has_held_key(job)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 enum migrate_result migrate_begin(struct migrate_job *job, enum migrate_step step) {
-    struct migrate *migrate = job->migrate;
     job->ticket_us = clock_monotonic_us();
     for (;;) {
         const enum migrate_result result = migrate_step(job, step);
-        const bool waits =
-            result == MIGRATE_LOCKED || (result == MIGRATE_CLASH && job->worker == NULL);
-        /* An attempt can stop all workers, so after a clash the next one waits for the keys. */
-        do {
-            if (!waits || !wait_for_retry(migrate)) {
-                return result;
-            }
-        } while (result == MIGRATE_CLASH && has_held_key(job));
-        if (result == MIGRATE_CLASH) {
+        if (result == MIGRATE_CLASH && job->worker == NULL && wait_for_keys(job)) {
             job->ticket_us = clock_monotonic_us();
+        } else if (result != MIGRATE_LOCKED || !wait_for_retry(job->migrate)) {
+            return result;
         }
     }
 }
