@@ -22,13 +22,15 @@
 
 /* The way of a command over several shards whose keys no earlier command has written. */
 static enum way way_of(const struct plan_command *planned) {
-    if (has_strategy(planned, CROSS_SHARD_FIRST_KEY)) {
+    switch (row_of(planned)->cross_shard) {
+    case CROSS_SHARD_FIRST_KEY:
         return WAY_FIRST_KEY;
+    case CROSS_SHARD_STREAMS:
+    case CROSS_SHARD_GROUP_STREAMS:
+        return WAY_STREAMS;
+    default:
+        return WAY_SCRATCH;
     }
-    return has_strategy(planned, CROSS_SHARD_STREAMS) ||
-                   has_strategy(planned, CROSS_SHARD_GROUP_STREAMS)
-               ? WAY_STREAMS
-               : WAY_SCRATCH;
 }
 
 /* The view of its source that LMOVE or one of its kin needs. */
@@ -98,8 +100,7 @@ static void choose_own_ways(struct carrying *carrying) {
             carrying->ways[i] =
                 has_flushed || follows_write(carrying, i, written) ? WAY_SCRATCH : way_of(planned);
         }
-        if (planned->merge != MERGE_FRONT &&
-            needs_has_access(plan->connection->home, &planned->command, ACCESS_EFFECTS)) {
+        if (planned->merge != MERGE_FRONT && plan_may_write(plan, planned)) {
             mark_keys(carrying, i, written);
             has_flushed |= row_of(planned)->keys[0].flags == 0;
         }
@@ -116,8 +117,7 @@ static void choose_earlier_ways(struct carrying *carrying) {
         const struct plan_command *planned = &plan->commands[i];
         const struct command *row = row_of(planned);
         const bool has_keys = row->keys[0].flags != 0;
-        if (has_scratch && planned->merge != MERGE_FRONT &&
-            needs_has_access(plan->connection->home, &planned->command, ACCESS_EFFECTS) &&
+        if (has_scratch && planned->merge != MERGE_FRONT && plan_may_write(plan, planned) &&
             (!has_keys || carrying->finds_keys || follows_write(carrying, i, needed))) {
             carrying->ways[i] = has_keys ? WAY_SCRATCH : WAY_FLUSH;
             plan->error = row->session != NULL || (!has_keys && row->databases.first != 0)
@@ -502,13 +502,12 @@ static void add_on_first_key(struct carrying *carrying, uint32_t index) {
 /* Adds XREAD or XREADGROUP for one of its streams, after this id. */
 static void add_on_stream(struct plan *plan, struct plan_command *planned, uint32_t first_key,
                           struct span key, struct span id) {
-    struct reply *out = plan_add(
-        plan, &(struct plan_piece){.part = plan_part_of_key(plan, planned->database, key),
-                                   .database = planned->database,
-                                   .args_count = first_key + 2,
-                                   .writes = needs_has_access(plan->connection->home,
-                                                              &planned->command, ACCESS_EFFECTS),
-                                   .of = planned});
+    struct reply *out =
+        plan_add(plan, &(struct plan_piece){.part = plan_part_of_key(plan, planned->database, key),
+                                            .database = planned->database,
+                                            .args_count = first_key + 2,
+                                            .writes = plan_may_write(plan, planned),
+                                            .of = planned});
     for (uint32_t i = 0; i < first_key; i++) {
         reply_bulk(out, planned->command.args[i]);
         if (i > 0 && i + 2 < first_key && !span_is(planned->command.args[i - 1], "group") &&

@@ -258,6 +258,10 @@ bool plan_finds_key_cut(const struct command *row, struct key_cut *cut) {
     return true;
 }
 
+bool plan_may_write(const struct plan *plan, const struct plan_command *planned) {
+    return needs_has_access(plan->connection->home, &planned->command, ACCESS_EFFECTS);
+}
+
 /* The piece of a command for one part. */
 static struct plan_piece piece_of(const struct plan *plan, struct plan_command *planned,
                                   struct plan_part *part) {
@@ -265,7 +269,7 @@ static struct plan_piece piece_of(const struct plan *plan, struct plan_command *
         .part = part,
         .database = planned->database,
         .args_count = planned->command.args_count,
-        .writes = needs_has_access(plan->connection->home, &planned->command, ACCESS_EFFECTS),
+        .writes = plan_may_write(plan, planned),
         .of = planned,
     };
 }

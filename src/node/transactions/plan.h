@@ -104,6 +104,8 @@ struct plan_piece {
     struct plan_command *of; /* whose reply is made of this one, too; NULL: nobody takes it */
 };
 
+/* Whether the command may change data. */
+bool plan_may_write(const struct plan *plan, const struct plan_command *planned);
 /* Begins a command in a part. The caller writes its arguments as bulk strings to the place that is
  * returned. The pieces of one command are added one after the other. */
 struct reply *plan_add(struct plan *plan, const struct plan_piece *piece);
