@@ -35,6 +35,8 @@ void executor_reset_statistics(struct executor *executor) {
     executor->log.other_bytes = 0;
 }
 
+/* Searches the command table from the hint, which is nearly always right. The first probe avoids
+ * the division. */
 void executor_select_log_counter(struct executor *executor, const struct command *row) {
     struct log_counting *log = &executor->log;
     uint16_t *hint = &log->hints[(uintptr_t)row / sizeof(*row) % EXECUTOR_LOG_HINTS];

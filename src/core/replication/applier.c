@@ -46,7 +46,10 @@ static void decoded_free(struct store *store, struct decoded *decoded) {
 /* Returns the record's value if it was decoded ahead. Frees the values of earlier records. */
 static struct value_content *find_decoded(void *context, const struct effect_record *record) {
     struct applier *applier = context;
-    while (applier_has_large_value(record) && !list_is_empty(&applier->decoded)) {
+    if (!applier_has_large_value(record)) {
+        return NULL;
+    }
+    while (!list_is_empty(&applier->decoded)) {
         struct decoded *decoded = LIST_ENTRY(applier->decoded.next, struct decoded, link);
         if (decoded->payload == record->effect.value.bytes) {
             return decoded->content.kind == ENTRY_KINDS ? NULL : &decoded->content;

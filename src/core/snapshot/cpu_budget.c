@@ -7,10 +7,10 @@
 #define USABLE_PERCENT 85
 /* After a stall, the limit is this part of what the work has used. */
 #define SHRINK_PERCENT 85
-/* Otherwise it grows by this part of itself. Slow growth keeps short the stall that finds a hidden
- * quota again. */
+/* Without a stall, the limit grows by this part of itself. A limit that grows slowly exceeds a
+ * hidden quota only slightly, so the next stall is short. */
 #define GROWTH_PERCENT_PER_SECOND 30
-/* The floor is one of this many parts of the first core, or of the whole capacity. */
+/* The floor is the higher of these fractions: of the first core, and of the whole capacity. */
 #define FLOOR_CORE_PARTS 8
 #define FLOOR_CAPACITY_PARTS 16
 
@@ -37,7 +37,7 @@ unsigned cpu_budget_exemptions(const struct cpu_budget_facts *facts) {
         [CPU_EXEMPT_NO_REQUESTS] = !facts->has_requests,
         [CPU_EXEMPT_CUTOVER] = facts->is_in_cutover,
         [CPU_EXEMPT_WRITES_WAIT] = facts->do_writes_wait,
-        /* Haste restores a quorum or a successor only while a replica is on its way. */
+        /* Faster work restores a quorum or a failover candidate only during a full sync. */
         [CPU_EXEMPT_QUORUM_WAITS] = (facts->lacks_quorum && facts->is_syncing) || facts->lacks_base,
         [CPU_EXEMPT_NO_SUCCESSOR] = facts->lacks_successor && facts->is_syncing,
         [CPU_EXEMPT_RECEIVER_LAG] = cpu_budget_is_half_used(facts->lag_bytes, facts->lag_bytes_max),
@@ -81,7 +81,8 @@ int64_t cpu_budget_charge(struct cpu_budget *budget, const struct cpu_slice *sli
         budget->due_us = now_us;
         return now_us;
     }
-    /* The slice itself was no pause, so the time that it took is not lost with the savings. */
+    /* Unused budget is limited as of the slice's start, so that the time that the slice took counts
+     * toward its pause. */
     const int64_t from_us = higher(budget->due_us, now_us - slice->cpu_us - CPU_BUDGET_BURST_US);
     budget->due_us = lower(from_us + slice->cpu_us * CPU_BUDGET_CORE / budget->share,
                            now_us + CPU_BUDGET_PAUSE_US_MAX);
@@ -101,7 +102,8 @@ void cpu_budget_review(struct cpu_budget *budget, const struct cpu_period *perio
         higher(period->process_cpu_us * CPU_BUDGET_CORE / period->duration_us - used, 0);
     int64_t limit = budget->limit;
     if (budget->has_stalled && budget->charged_us > 0) {
-        /* Work that has just begun, or waits for a disk, uses little and says little. */
+        /* Work that has just begun, or that waits for a disk, uses far less than the quota allows.
+         * So its use counts as at least half of the share. */
         limit = higher(lower(used, budget->share), budget->share / 2) * SHRINK_PERCENT / 100;
         budget->slowdowns++;
     } else {

@@ -20,7 +20,8 @@ struct cluster_profile cluster_profile_read(const struct server *server) {
         const unsigned number = row->flags >> OPTION_CRITICAL_SHIFT;
         if (number != 0) {
             struct span name = span_of_string(row->name);
-            ASSERT(PROFILE_OPTIONS + number <= PROFILE_DIGESTS && source.options[number - 1] == 0);
+            ASSERT(PROFILE_OPTIONS + number <= PROFILE_DIGESTS);
+            ASSERT(source.options[number - 1] == 0); /* No other option has this number. */
             config_get(server->config, &name, 1, option_found, &source.options[number - 1]);
             ASSERT(source.options[number - 1] != 0);
         }

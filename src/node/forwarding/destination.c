@@ -210,10 +210,11 @@ static bool add_transaction(struct search *search) {
     }
     bool needs_shard = false;
     bool commits = false;
-    /* The entry node has judged changes of options. An earlier version shares fewer of them. */
-    const bool is_judged = connection->face == FACE_TUNNEL && connection->forwarder == NULL;
+    /* In a forwarded transaction, the entry node has decided where configuration changes run.
+     * This node must not decide again, because an earlier version shares fewer options. */
+    const bool is_forwarded = connection->face == FACE_TUNNEL && connection->forwarder == NULL;
     for (struct request_walk walk = databases_walk_queue(connection); request_walk_next(&walk);) {
-        if (is_judged && (walk.command->command->command->rules & RULE_CHANGES_CONFIG) != 0) {
+        if (is_forwarded && (walk.command->command->command->rules & RULE_CHANGES_CONFIG) != 0) {
             continue;
         }
         needs_shard |= add_any(search, walk.database, walk.command, true);

@@ -222,8 +222,8 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
         forwarder_end_attempt(connection);
     }
     if (is_here) {
-        connection->remote.settings_number +=
-            is_exec(request); /* The queue may have SELECT or AUTH. */
+        /* The queue may have SELECT or AUTH. */
+        connection->remote.settings_number += is_exec(request);
         return REMOTE_RUNS_HERE;
     }
     if (is_local) {

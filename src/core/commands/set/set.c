@@ -41,9 +41,9 @@ static void change_member(struct call *call, struct place *place, const struct c
 /* Adds or removes the members that follow the key. Returns how many of them changed, or -1 after
  * an error reply.
  *
- * An applied effect counts as a write, for example for WATCH. So members are only looked up until
- * one has to change. An effect is recorded when the next one is known, because the last one carries
- * the event. */
+ * An applied effect counts as a write, for example for WATCH, even if it changes nothing. So no
+ * effect is applied before the first member that has to change. Each effect is recorded only when
+ * the next change is known, because the last effect carries the event. */
 static int64_t change_members(struct call *call, struct place *place, const struct change *change) {
     if (!call_write_typed(call, call->args[1], VALUE_SET, place)) {
         return -1;

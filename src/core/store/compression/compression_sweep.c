@@ -273,7 +273,7 @@ static bool round_begin(struct store *store) {
     }
     const uint32_t outdated = is_retry ? 0 : choose_outdated(compression);
     if (needs_spared(store)) {
-        sweep->is_unselective = false; /* That was learned without the spared values. */
+        sweep->is_unselective = false; /* The round that set this did not try the spared values. */
     }
     sweep->round = (struct compression_round){
         .is_running = true,

@@ -57,8 +57,9 @@ void costly_note_mistake(struct store *store, size_t plain_bytes) {
         store->now_ms + (pause_ms < COSTLY_PAUSE_MS_MAX ? pause_ms : COSTLY_PAUSE_MS_MAX);
 }
 
-/* Idle times score near the bottom of the scale, and frequencies near its top. So the former raise
- * the cheap values, and the latter lower the costly ones. */
+/* The handicap must not be lost at either end of the scale. Idle times score near the bottom, so
+ * with them the scores of cheap values are raised. Frequencies score near the top, so with them the
+ * scores of costly values are lowered. */
 unsigned costly_adjusted_score(const struct store *store, const struct entry *entry,
                                size_t plain_bytes) {
     const unsigned score = cold_score_of(store, entry);

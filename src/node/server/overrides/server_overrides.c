@@ -25,8 +25,8 @@ const struct overrides *server_overrides_active(const struct server *server) {
 
 const struct option *server_overrides_option(const struct server *server, struct span name) {
     const struct option *row = config_row(server->config, name);
-    return row != NULL && (row->flags & (OPTION_SHARED | OPTION_IMMUTABLE)) == OPTION_SHARED ? row
-                                                                                             : NULL;
+    const bool is_shared = row != NULL && (row->flags & OPTION_SHARED) != 0;
+    return is_shared && (row->flags & OPTION_IMMUTABLE) == 0 ? row : NULL;
 }
 
 /* ---- options ---- */
