@@ -3,6 +3,7 @@
 #include "base/io/background.h"
 #include "core/store/access.h"
 #include "core/store/cold/cold.h"
+#include "core/store/hash/expiring_value.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/cut.h"
 #include "core/store/usage/large_values.h"
@@ -235,6 +236,9 @@ struct table_cell *value_string_put(struct store *store, uint32_t database, uint
     }
     struct entry *old = table_cell_element(*cell);
     int64_t old_expiry_ms = entry_expiry(old);
+    if (UNLIKELY(entry_is_expiring_hash(old))) {
+        store_expiring_changed(store, database, slot, -1);
+    }
     content_free(store, old);
     plan.access = maxmemory_policy_is_lfu(store->options->maxmemory_policy) ? entry_access(old)
                                                                             : store->lru_clock;

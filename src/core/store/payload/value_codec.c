@@ -754,6 +754,10 @@ struct value_content value_content_take(struct place *place) {
     struct value_content content = {.kind = entry_kind(entry)};
     ASSERT(content.kind > ENTRY_BLOCK);
     if (entry_kind_is_large(content.kind)) {
+        /* The emptied entry is no hash, so deleting its key will not lower this count. */
+        if (entry_is_expiring_hash(entry)) {
+            store_expiring_changed(place->store, place->database, place->slot, -1);
+        }
         content.fixed = entry_fixed(entry);
         entry_empty(entry);
     } else {

@@ -275,6 +275,27 @@ START_TEST(hash_with_expiries_keeps_them_when_it_is_renamed_or_copied) {
 }
 END_TEST
 
+/* A database asserts this count whenever it is rebuilt. The hash is a table first, then a pack. */
+START_TEST(hash_with_expiries_leaves_the_count_when_it_is_renamed_or_overwritten) {
+    static const struct step steps[] = {
+        {"HSET h a 1", ":1\r\n", NULL, 0},
+        {"HEXPIRE h 100 FIELDS 1 a", "*1\r\n:1\r\n", NULL, 0},
+        {"RENAME h elsewhere", "+OK\r\n", NULL, 0},
+    };
+    for (int64_t entries = 0; entries <= 1; entries++) {
+        struct call_harness harness;
+        call_harness_open(&harness, families, 1);
+        harness.options.hash_max_listpack_entries = entries;
+        expect(&harness, steps, UNIT_COUNT(steps));
+        const struct database *database = harness.keyspace->stores[0]->databases[0];
+        ck_assert_uint_eq(database->expiring_hashes, 1);
+        ck_assert_str_eq(call_harness_line(&harness, "SET elsewhere text"), "+OK\r\n");
+        ck_assert_uint_eq(database->expiring_hashes, 0);
+        call_harness_close(&harness);
+    }
+}
+END_TEST
+
 START_TEST(object_encoding_is_listpackex_while_a_field_expires) {
     static const struct step steps[] = {
         {"HSET h a 1", ":1\r\n", NULL, 0},
@@ -340,6 +361,7 @@ int main(void) {
         hash_writes_clear_or_keep_an_expiry_as_redis_does,
         hgetex_hsetex_and_hgetdel_answer_as_documented,
         hash_with_expiries_keeps_them_when_it_is_renamed_or_copied,
+        hash_with_expiries_leaves_the_count_when_it_is_renamed_or_overwritten,
         object_encoding_is_listpackex_while_a_field_expires,
         hash_with_expiries_is_the_same_elsewhere_whatever_the_calls,
     };
