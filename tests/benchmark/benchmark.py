@@ -40,6 +40,7 @@ import pauses
 import persistence
 import pipelines
 import read_leases
+import renames
 import replication
 import reshard
 import restore
@@ -73,7 +74,8 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
     "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run, "saving": saving.run,
     "cold-scale": cold_scale.run, "compare": compare.run, "pipelines": pipelines.run, "misses": misses.run,
-    "aging": aging.run, "neighbors": neighbors.run, "compression": compression_rows.run, "held": held.run}
+    "aging": aging.run, "neighbors": neighbors.run, "compression": compression_rows.run, "held": held.run,
+    "renames": renames.run}
 
 
 class Bench:
@@ -198,7 +200,7 @@ def main():
     parser.add_argument("--rows", metavar="NAME,...",
                         help="run only these rows of collections, scripts, streams, threads, auto, model, undo, saving, "
                         "forwarding, transactions, pipelines, shipped, compare, misses, aging, neighbors, overload, "
-                        "commands, pacing, compression, held, cold or cold-scale; a name may be a pattern")
+                        "commands, pacing, compression, held, renames, cold or cold-scale; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="number of rounds for each row")
     parser.add_argument("--seconds", type=float, help="duration of each measurement")
     parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick; "
