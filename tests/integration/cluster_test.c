@@ -219,6 +219,11 @@ START_TEST(slot_stats_tell_what_a_slot_has_and_costs) {
     EXPECT(client, "+OK", "CLUSTER DELSLOTS 12539");
     EXPECT(client, "+OK", "CLUSTER ADDSLOTS 12539");
     ck_assert_uint_eq(first_slot(client, KEY_SLOT).read, 0);
+
+    static const char large[1000000];
+    freeReplyObject(redisCommand(client, "SET key %b", large, sizeof(large)));
+    ck_assert_uint_eq(first_slot(client, KEY_SLOT).read,
+                      strlen("*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$1000000\r\n\r\n") + sizeof(large));
     redisFree(client);
     server_stop(&server);
 }

@@ -36,16 +36,11 @@ static size_t line_bytes(size_t number) {
     return bytes;
 }
 
-/* On the wire: what was parsed and its large values, or what the arguments alone take. */
-static size_t request_bytes(const struct queued_command *command, const struct request *known) {
-    size_t bytes = known == NULL ? line_bytes(command->args_count) : known->bytes;
+/* Returns the size that the command would have on the wire. */
+static size_t command_bytes(const struct queued_command *command) {
+    size_t bytes = line_bytes(command->args_count);
     for (uint32_t i = 0; i < command->args_count; i++) {
-        size_t length = command->args[i].length;
-        if (known == NULL) {
-            bytes += line_bytes(length) + length + 2;
-        } else if (command->blocks != NULL && command->blocks[i] != NULL) {
-            bytes += length;
-        }
+        bytes += line_bytes(command->args[i].length) + command->args[i].length + 2;
     }
     return bytes;
 }
@@ -60,7 +55,7 @@ void slot_load_count_rarely(const struct worker *worker, const struct slot_run *
         return;
     }
     struct slot_load *load = &node->slot_loads[slot];
-    const size_t read_bytes = request_bytes(run->command, run->known);
+    const size_t read_bytes = run->known != NULL ? run->known->bytes : command_bytes(run->command);
     if (is_whole) {
         load = whole_load(node, worker->index);
         load->read_bytes += read_bytes;

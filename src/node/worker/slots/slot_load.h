@@ -56,7 +56,7 @@ static inline void slot_load_count(const struct worker *worker, const struct slo
     if (worker->node->slot_loads == NULL) {
         return;
     }
-    if (UNLIKELY(known == NULL || known->first_key == 0 || known->has_blocks || run->is_timed ||
+    if (UNLIKELY(known == NULL || known->first_key == 0 || run->is_timed ||
                  keyspace_keeps_whole(worker->node->keyspace, run->database))) {
         slot_load_count_rarely(worker, run);
     } else {
