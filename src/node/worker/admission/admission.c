@@ -28,8 +28,6 @@
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/subscriptions.h"
 
-#include <string.h>
-
 /* An open KEYS slows every write, and keeps state for each changed slot. That can exceed 1 MB even
  * if no key matches. */
 #define KEYS_READS_MAX 2
@@ -85,11 +83,6 @@ static enum admission hold_if(bool waits, const struct applicant *applicant, enu
                                          : held_for(applicant->worker, cause);
 }
 
-/* Returns the connection's next request, in which a row may note that it has waited. */
-static struct request *next_request(const struct connection *connection) {
-    return &connection->requests->items[connection->requests->next];
-}
-
 /* ---- backlogs ---- */
 
 /* Clients that wait for a ready key come first. The run stage has served those that need no
@@ -133,7 +126,7 @@ static enum admission for_log_space(const struct applicant *applicant) {
     if (!applicant->has_effects || !gate_awaits_space(applicant->worker)) {
         return ADMISSION_GRANTED;
     }
-    write_pacing_count_held(applicant->worker, next_request(applicant->connection));
+    write_pacing_count_held(applicant->worker, connection_next_request(applicant->connection));
     return held_for(applicant->worker, HOLD_LOG_SPACE);
 }
 
@@ -142,7 +135,7 @@ static enum admission for_write_pacing(const struct applicant *applicant) {
     struct connection *connection = applicant->connection;
     const enum wait_cause cause =
         applicant->has_effects
-            ? write_pacing_cause(applicant->worker, connection, next_request(connection))
+            ? write_pacing_cause(applicant->worker, connection, connection_next_request(connection))
             : WAIT_FOR_NOTHING;
     return hold_if(cause != WAIT_FOR_NOTHING, applicant,
                    cause == WAIT_FOR_LOG ? HOLD_LOG_BACKLOG : HOLD_QUORUM_BACKLOG);
@@ -152,7 +145,7 @@ static enum admission for_write_pacing(const struct applicant *applicant) {
 static enum admission for_snapshot(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
     const struct connection *connection = applicant->connection;
-    struct request *request = next_request(connection);
+    struct request *request = connection_next_request(connection);
     const uint64_t usable = worker->locks.usable;
     const bool waits =
         applicant->has_effects &&
@@ -218,12 +211,10 @@ static enum admission for_listener(const struct applicant *applicant) {
     if (!is_subscribed) {
         return refuse(applicant, "ERR Replica can't interact with the keyspace");
     }
-    size_t reply_at = connection->reply.buffer.length;
-    reply_error_format(&connection->reply,
-                       "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING "
-                       "/ QUIT / RESET are allowed in this context",
-                       entry->full_name);
-    refusal_end(applicant->worker, connection, entry, reply_at);
+    refusal_format(applicant->worker, connection, entry,
+                   "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING "
+                   "/ QUIT / RESET are allowed in this context",
+                   entry->full_name);
     return ADMISSION_REFUSED;
 }
 
@@ -248,11 +239,9 @@ static enum admission for_command(const struct applicant *applicant) {
         refusal_reply_unknown(applicant->worker, connection, request);
         return ADMISSION_REFUSED;
     }
-    size_t reply_at = connection->reply.buffer.length;
     if (UNLIKELY(!command_arity_fits(entry->command, request->args_count))) {
-        reply_error_format(&connection->reply, "ERR wrong number of arguments for '%s' command",
-                           entry->full_name);
-        refusal_end(applicant->worker, connection, entry, reply_at);
+        refusal_format(applicant->worker, connection, entry,
+                       "ERR wrong number of arguments for '%s' command", entry->full_name);
         return ADMISSION_REFUSED;
     }
     const char *refusal =
@@ -304,13 +293,14 @@ static unsigned refusal_flags_of(struct worker *worker, const struct connection 
     return flags_of(worker, connection, request) | of_scripts;
 }
 
-/* CLIENT PAUSE is on, and holds it. */
+/* Whether the running CLIENT PAUSE holds a command with these flags. */
 static bool is_paused_for(const struct worker *worker, unsigned flags) {
     return atomic_load_explicit(&node_state(worker->node)->pause_mode, memory_order_relaxed) ==
                PAUSE_ALL ||
            (flags & WRITES) != 0;
 }
 
+/* Whether CLIENT PAUSE holds the request. */
 static bool is_suspended(const struct worker *worker, const struct connection *connection,
                          const struct request *request) {
     if (LIKELY(!worker->is_paused) || (connection->flags & CONNECTION_MONITOR) != 0) {
@@ -319,10 +309,9 @@ static bool is_suspended(const struct worker *worker, const struct connection *c
     return is_paused_for(worker, flags_of(worker, connection, request));
 }
 
-#define SLOT_IS_MIGRATING "TRYAGAIN A slot is being migrated"
-
 /* ---- the cluster ---- */
 
+#define SLOT_IS_MIGRATING "TRYAGAIN A slot is being migrated"
 #define DOWN_FOR_WRITES ADMISSION_DOWN " and only accepts read commands"
 
 /* Whether the command needs the lease of a primary. EXEC also needs it for its watched keys. */
@@ -431,19 +420,12 @@ static enum admission for_slots(const struct applicant *applicant) {
     const enum admission of_refusal = admission == CLUSTER_REFUSED_FOR_KEYS
                                           ? for_keyed_refusal(worker, connection, request)
                                           : ADMISSION_GRANTED;
-    if (of_refusal != ADMISSION_GRANTED) {
-        buffer_free(&error);
-        return of_refusal;
+    if (of_refusal == ADMISSION_GRANTED) {
+        buffer_append_byte(&error, '\0');
+        refusal_redirect(worker, connection, request->command, error.bytes);
     }
-    buffer_append_byte(&error, '\0');
-    if ((request->command->command->rules & RULE_RUNS_QUEUE) != 0) {
-        transaction_drop(worker, connection);
-    }
-    size_t reply_at = connection->reply.buffer.length;
-    reply_error(&connection->reply, error.bytes);
-    refusal_count(worker, connection, request->command, reply_at);
     buffer_free(&error);
-    return ADMISSION_REFUSED;
+    return of_refusal == ADMISSION_GRANTED ? ADMISSION_REFUSED : of_refusal;
 }
 
 /* ---- what nodes of earlier versions cannot read ---- */
@@ -833,7 +815,8 @@ prepare_values(struct worker *worker, struct connection *connection, bool is_sto
     if (outcome != FETCHING_READY) {
         return outcome == FETCHING_PARKED ? ADMISSION_FETCHES : held_for(worker, HOLD_MEMORY);
     }
-    const struct queued_command command = request_command(connection, next_request(connection));
+    const struct queued_command command =
+        request_command(connection, connection_next_request(connection));
     return (!worker->may_expand && !is_cold) || expansion_admit(worker, connection, &command)
                ? ADMISSION_GRANTED
                : ADMISSION_REFUSED;
@@ -852,7 +835,7 @@ static enum admission for_keys_reads(const struct applicant *applicant) {
     const struct connection *connection = applicant->connection;
     const bool waits = command_is_keys(applicant->request->command) &&
                        atomic_load(&connection->home->keys_reads) >= KEYS_READS_MAX;
-    next_request(connection)->awaits_store |= waits;
+    connection_next_request(connection)->awaits_store |= waits;
     return hold_if(waits, applicant, HOLD_KEYS_READ);
 }
 
@@ -875,7 +858,7 @@ static enum admission for_write_token(const struct applicant *applicant) {
     }
     if (!write_token_take(worker)) {
         /* The holder may become busy, and the request is then answered with BUSY. */
-        next_request(connection)->awaits_store = true;
+        connection_next_request(connection)->awaits_store = true;
         return held_for(worker, HOLD_TOKEN);
     }
     if (pin_waits_is_overtaken(worker, connection)) {
@@ -1069,41 +1052,41 @@ static inline enum context context_of(const struct connection *connection,
 /* Whether the connection's next request, or the queue before it, may have effects. A script always
  * may. */
 static bool has_effects(const struct worker *worker, const struct connection *connection) {
-    const struct command_entry *entry = next_request(connection)->command;
+    const struct command_entry *entry = connection_next_request(connection)->command;
     return entry != NULL &&
            ((needs_access(entry->command, entry->command->flags) & ACCESS_EFFECTS) != 0 ||
             (entry->command->session != NULL &&
              (transaction_needs(worker, connection).access & ACCESS_EFFECTS) != 0));
 }
 
-__attribute__((flatten)) bool admission_holds_for_backlog(struct worker *worker,
+/* Climbs rows that can only hold the connection's next request. Returns whether one of them does. */
+__attribute__((always_inline)) static inline bool is_held(enum context context,
+                                                          struct worker *worker,
                                                           struct connection *connection,
                                                           const struct route *route) {
-    const struct request *request = next_request(connection);
-    return climb((struct applicant){.context = context_of(connection, request),
-                                    .has_effects = has_effects(worker, connection),
+    return climb((struct applicant){.context = context,
+                                    .has_effects =
+                                        context != RETRIED && has_effects(worker, connection),
                                     .worker = worker,
                                     .connection = connection,
-                                    .request = request,
+                                    .request = connection_next_request(connection),
                                     .route = route},
                  ACTIVE_BACKLOG) != ADMISSION_GRANTED;
 }
 
+__attribute__((flatten)) bool admission_holds_for_backlog(struct worker *worker,
+                                                          struct connection *connection,
+                                                          const struct route *route) {
+    return is_held(context_of(connection, connection_next_request(connection)), worker, connection,
+                   route);
+}
+
 bool admission_holds_in_stop(struct worker *worker, struct connection *connection) {
-    return climb((struct applicant){.context = STOPPED,
-                                    .has_effects = has_effects(worker, connection),
-                                    .worker = worker,
-                                    .connection = connection,
-                                    .request = next_request(connection)},
-                 0) != ADMISSION_GRANTED;
+    return is_held(STOPPED, worker, connection, NULL);
 }
 
 bool admission_holds_retry(struct worker *worker, struct connection *connection) {
-    return climb((struct applicant){.context = RETRIED,
-                                    .worker = worker,
-                                    .connection = connection,
-                                    .request = next_request(connection)},
-                 0) != ADMISSION_GRANTED;
+    return is_held(RETRIED, worker, connection, NULL);
 }
 
 __attribute__((flatten)) enum admission

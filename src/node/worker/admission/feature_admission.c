@@ -26,8 +26,7 @@ bool feature_admission_refuse_databases(struct worker *worker, struct connection
         !databases_is_lacking(cluster, databases_highest_named(connection, command), &error)) {
         return false;
     }
-    buffer_append_byte(&error, '\0');
-    refusal_reply(worker, connection, command->command, error.bytes);
+    refusal_format(worker, connection, command->command, "%.*s", (int)error.length, error.bytes);
     buffer_free(&error);
     return true;
 }
@@ -54,13 +53,8 @@ static bool scripts_await_level(struct worker *worker, const struct connection *
 
 enum admission feature_admission_decide(struct worker *worker, struct connection *connection,
                                         const struct request *request) {
-    const struct command_entry *entry = request->command;
     struct features *features = &worker->node->features;
-    const struct queued_command command = {
-        .command = entry,
-        .args = request_args(connection, request),
-        .args_count = request->args_count,
-    };
+    const struct queued_command command = request_command(connection, request);
     if (feature_admission_refuse_databases(worker, connection, &command)) {
         return ADMISSION_REFUSED;
     }
@@ -82,8 +76,8 @@ enum admission feature_admission_decide(struct worker *worker, struct connection
         answer = FEATURES_REFUSED;
     }
     if (answer == FEATURES_REFUSED) {
-        buffer_append_byte(&error, '\0');
-        refusal_reply(worker, connection, entry, error.bytes);
+        refusal_format(worker, connection, request->command, "%.*s", (int)error.length,
+                       error.bytes);
     }
     buffer_free(&error);
     return answer == FEATURES_GRANTED ? ADMISSION_GRANTED
@@ -93,20 +87,16 @@ enum admission feature_admission_decide(struct worker *worker, struct connection
 
 bool feature_admission_has_level(struct worker *worker, struct connection *connection,
                                  const struct queued_command *command) {
-    unsigned level = level_of(connection, command);
-    struct features *features = &worker->node->features;
-    if (LIKELY(level <= FEATURES_COLLECTIONS) || level <= atomic_load(&features->allowed)) {
-        return true;
-    }
+    const unsigned level = level_of(connection, command);
     struct buffer error = BUFFER_EMPTY;
-    enum features_answer answer = features_ask(features, level, &error);
-    if (answer != FEATURES_GRANTED) {
-        buffer_append_byte(&error, '\0');
-        refusal_reply(worker, connection, command->command,
-                      answer == FEATURES_WAIT ? ENABLING : error.bytes);
+    const bool has_level = LIKELY(level <= FEATURES_COLLECTIONS) ||
+                           feature_admission_request_level(worker->node, level, &error);
+    if (!has_level) {
+        refusal_format(worker, connection, command->command, "%.*s", (int)error.length,
+                       error.bytes);
     }
     buffer_free(&error);
-    return answer == FEATURES_GRANTED;
+    return has_level;
 }
 
 bool feature_admission_request_level(void *context, unsigned level, struct buffer *error) {

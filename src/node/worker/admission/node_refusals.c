@@ -10,6 +10,7 @@
 #include "node/worker/state/redirection.h"
 
 #include <string.h>
+
 #define SNAPSHOT_FAILED                                                                            \
     "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to "  \
     "disk. Commands that may modify the data set are disabled, because this instance is "          \
@@ -44,8 +45,7 @@ int64_t admission_heard_from_ms(const struct node *node) {
     return clock_monotonic_us() / US_PER_MS - node->options->min_replicas_max_lag * MS_PER_SECOND;
 }
 
-/* CLIENT CAPA redirect. True: the reply sends the client to the primary. EXEC has that error as its
- * whole answer, and ends the transaction. */
+/* Sends a client with CLIENT CAPA redirect to the primary. Returns true if it has done so. */
 static bool redirect(struct worker *worker, struct connection *connection,
                      const struct command_entry *entry, unsigned flags) {
     bool is_exec = (entry->command->rules & RULE_RUNS_QUEUE) != 0;
@@ -54,16 +54,10 @@ static bool redirect(struct worker *worker, struct connection *connection,
     }
     const char *error = redirection_find(worker->node, connection,
                                          is_exec ? transaction_flags(worker, connection) : flags);
-    if (error == NULL) {
-        return false;
+    if (error != NULL) {
+        refusal_redirect(worker, connection, entry, error);
     }
-    if (is_exec) {
-        transaction_drop(worker, connection);
-    }
-    size_t reply_at = connection->reply.buffer.length;
-    reply_error(&connection->reply, error);
-    refusal_count(worker, connection, entry, reply_at);
-    return true;
+    return error != NULL;
 }
 
 /* Refuses what a replica cannot do: writes, and reads while its data is stale or incomplete.
@@ -122,16 +116,6 @@ static bool is_only_queued(const struct connection *connection, const struct com
     return connection_in_multi(connection) && (entry->command->rules & RULE_RUNS_QUEUE) == 0;
 }
 
-static void refuse_for_room(struct worker *worker, struct connection *connection,
-                            const struct command_entry *entry) {
-    struct buffer reason = BUFFER_EMPTY;
-    size_t reply_at = connection->reply.buffer.length;
-    worker->node->describe_shortage(worker->node, &reason);
-    reply_error_format(&connection->reply, "MISCONF %.*s", (int)reason.length, reason.bytes);
-    buffer_free(&reason);
-    refusal_end(worker, connection, entry, reply_at);
-}
-
 bool node_refusals_apply(struct worker *worker, struct connection *connection,
                          const struct command_entry *entry, unsigned flags) {
     const struct node *node = worker->node;
@@ -163,7 +147,10 @@ bool node_refusals_apply(struct worker *worker, struct connection *connection,
         return true;
     }
     if (node_log_is_at_max(node) && !deletes) {
-        refuse_for_room(worker, connection, entry);
+        struct buffer reason = BUFFER_EMPTY;
+        node->describe_shortage(worker->node, &reason);
+        refusal_format(worker, connection, entry, "MISCONF %.*s", (int)reason.length, reason.bytes);
+        buffer_free(&reason);
         return true;
     }
     if (is_write && !deletes && replicas_lack_space(node, connection)) {
@@ -171,20 +158,19 @@ bool node_refusals_apply(struct worker *worker, struct connection *connection,
         return true;
     }
     int error = state->log == NULL || !state->log_gates ? 0 : oplog_error(state->log);
-    if (error == 0 || (deletes && file_lacks_room(error))) {
-        bool is_refused = is_write && !admission_has_replicas(node);
-        if (is_refused) {
-            refusal_reply(worker, connection, entry, NO_REPLICAS);
-        } else if (is_write && error != 0 && !is_only_queued(connection, entry)) {
-            /* The reply must wait for the WAL even if this deletion changes nothing, because an
-             * earlier deletion of the same keys may not have been logged yet. */
-            connection->flags |= CONNECTION_HAS_WRITTEN;
-        }
-        return is_refused;
-    }
-    size_t reply_at = connection->reply.buffer.length;
-    reply_error_format(&connection->reply, "MISCONF Errors writing to the AOF file: %s",
+    if (error != 0 && !(deletes && file_lacks_room(error))) {
+        refusal_format(worker, connection, entry, "MISCONF Errors writing to the AOF file: %s",
                        strerror(error));
-    refusal_end(worker, connection, entry, reply_at);
-    return true;
+        return true;
+    }
+    if (is_write && !admission_has_replicas(node)) {
+        refusal_reply(worker, connection, entry, NO_REPLICAS);
+        return true;
+    }
+    if (is_write && error != 0 && !is_only_queued(connection, entry)) {
+        /* The reply must wait for the WAL even if this deletion changes nothing, because an
+         * earlier deletion of the same keys may not have been logged yet. */
+        connection->flags |= CONNECTION_HAS_WRITTEN;
+    }
+    return false;
 }

@@ -316,7 +316,7 @@ static bool waits_for_shard(struct worker *worker, const struct connection *conn
 enum pin_wait pin_waits_admit(struct worker *worker, struct connection *connection,
                               const struct request *request, bool will_pin) {
     const struct node *node = worker->node;
-    struct request *noted = &connection->requests->items[connection->requests->next];
+    struct request *noted = connection_next_request(connection);
     const int64_t now_us = clock_monotonic_us();
     const int64_t ticket_us = request->awaits_pins ? connection->pin_ticket_us : now_us;
     const bool is_stuck = has_stuck_part(node);
@@ -360,7 +360,7 @@ bool pin_waits_is_overtaken(struct worker *worker, const struct connection *conn
     if (!pins_any(node->keyspace->pins) || !node->cluster->is_primary) {
         return false;
     }
-    const struct request *request = &connection->requests->items[connection->requests->next];
+    const struct request *request = connection_next_request(connection);
     if (request->is_step || request->is_for_node) {
         return false;
     }

@@ -535,11 +535,7 @@ static bool is_barred_from_database_0(const struct inquiry *inquiry) {
 enum cluster_admission cluster_admit(struct worker *worker, const struct connection *connection,
                                      const struct request *request, struct buffer *error) {
     const struct cluster *cluster = worker->node->cluster;
-    const struct queued_command command = {
-        .command = request->command,
-        .args = request_args(connection, request),
-        .args_count = request->args_count,
-    };
+    const struct queued_command command = request_command(connection, request);
     struct inquiry inquiry = inquiry_of(worker, connection, &command);
     inquiry.is_queued = request_is_queued(connection, request);
     if (inquiry.is_queued) {
@@ -601,11 +597,7 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
 uint64_t cluster_stores_to_queue(const struct worker *worker, const struct connection *connection,
                                  const struct request *request) {
     const struct node *node = worker->node;
-    const struct queued_command command = {
-        .command = request->command,
-        .args = request_args(connection, request),
-        .args_count = request->args_count,
-    };
+    const struct queued_command command = request_command(connection, request);
     struct inquiry inquiry = inquiry_of(worker, connection, &command);
     inquiry.database = databases_of_queue(connection);
     look_at_all(&inquiry);

@@ -46,9 +46,8 @@ void connection_detach(struct connection *connection, struct detachment *detachm
 
 void connection_suspend(struct connection *connection) {
     struct worker *home = connection->home;
-    const struct request_list *list = connection->requests;
     connection->counts_as_blocked =
-        !list->items[list->next].is_step || remote_step_of(connection).needs_admission;
+        !connection_next_request(connection)->is_step || remote_step_of(connection).needs_admission;
     atomic_fetch_add(&home->node->counters.blocked_clients, connection->counts_as_blocked);
     connection_move(connection, CONNECTION_SUSPENDED, &home->queues.suspended);
 }
@@ -111,16 +110,20 @@ size_t connection_memory_bytes(const struct connection *connection) {
 
 /* ---- the watch ---- */
 
+void connection_update_watch(struct connection *connection) {
+    transport_watch_change(&connection->transport,
+                           (connection->watch.is_reading ? LOOP_READ : 0) |
+                               (connection->watch.is_writable ? 0 : LOOP_WRITE));
+}
+
 void connection_resume_reading(struct connection *connection) {
     if (UNLIKELY(!connection->watch.is_reading) && !connection->closes) {
         connection->watch.is_reading = true;
-        transport_watch_change(&connection->transport,
-                               connection->watch.is_writable ? LOOP_READ : LOOP_READ | LOOP_WRITE);
+        connection_update_watch(connection);
     }
 }
 
 void connection_await_space(struct connection *connection) {
     connection->watch.is_writable = false;
-    transport_watch_change(&connection->transport,
-                           connection->watch.is_reading ? LOOP_READ | LOOP_WRITE : LOOP_WRITE);
+    connection_update_watch(connection);
 }

@@ -27,6 +27,9 @@ void connection_end_suspension(struct connection *connection);
 /* CLIENT PAUSE is over: what it held goes on. */
 void worker_end_pause(struct worker *worker);
 
+/* Makes the loop report the events that connection.watch calls for. */
+void connection_update_watch(struct connection *connection);
+
 /* Looks for input again, if that was paused while its requests waited or travelled. */
 void connection_resume_reading(struct connection *connection);
 

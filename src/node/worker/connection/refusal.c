@@ -20,8 +20,8 @@ static void reword_exec(struct worker *worker, struct connection *connection, si
     struct buffer reason = BUFFER_EMPTY;
     buffer_append_span(&reason, text);
     buffer->length = reply_at;
-    reply_error_format(&connection->reply, "EXECABORT Transaction discarded because of: %.*s",
-                       (int)reason.length, reason.bytes);
+    reply_error_format(&connection->reply, TRANSACTION_REFUSED "%.*s", (int)reason.length,
+                       reason.bytes);
     buffer_free(&reason);
     if (connection->transaction != NULL) {
         transaction_drop(worker, connection);
@@ -63,6 +63,28 @@ void refusal_reply(struct worker *worker, struct connection *connection,
     size_t reply_at = connection->reply.buffer.length;
     reply_error(&connection->reply, error);
     refusal_end(worker, connection, command, reply_at);
+}
+
+void refusal_format(struct worker *worker, struct connection *connection,
+                    const struct command_entry *command, const char *format, ...) {
+    struct buffer error = BUFFER_EMPTY;
+    va_list arguments;
+    va_start(arguments, format);
+    buffer_format_arguments(&error, format, arguments);
+    va_end(arguments);
+    buffer_append_byte(&error, '\0');
+    refusal_reply(worker, connection, command, error.bytes);
+    buffer_free(&error);
+}
+
+void refusal_redirect(struct worker *worker, struct connection *connection,
+                      const struct command_entry *command, const char *error) {
+    if ((command->command->rules & RULE_RUNS_QUEUE) != 0) {
+        transaction_drop(worker, connection);
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    reply_error(&connection->reply, error);
+    refusal_count(worker, connection, command, reply_at);
 }
 
 /* A web browser was made to talk to us: what follows may be commands that somebody wrote into a

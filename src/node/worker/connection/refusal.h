@@ -23,6 +23,16 @@ void refusal_end(struct worker *worker, struct connection *connection,
 void refusal_reply(struct worker *worker, struct connection *connection,
                    const struct command_entry *command, const char *error);
 
+/* The same, with a format as in printf(). */
+void refusal_format(struct worker *worker, struct connection *connection,
+                    const struct command_entry *command, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+
+/* Refuses a command with an error such as MOVED. Clients must be able to parse that error, so EXEC
+ * ends its transaction without EXECABORT. */
+void refusal_redirect(struct worker *worker, struct connection *connection,
+                      const struct command_entry *command, const char *error);
+
 /* Refuses a request whose command or subcommand does not exist. */
 void refusal_reply_unknown(struct worker *worker, struct connection *connection,
                            const struct request *request);

@@ -167,7 +167,7 @@ int64_t slow_log_count(struct slow_log *log, enum slow_kind kind) {
 
 void slow_log_note_remote(const struct connection *connection, struct reply_mark mark,
                           int64_t duration_us) {
-    const struct request *request = &connection->requests->items[connection->requests->next];
+    const struct request *request = connection_next_request(connection);
     const struct queued_command command = request_command(connection, request);
     const struct reply *reply = &connection->reply;
     size_t written_bytes = reply->buffer.length - mark.at;

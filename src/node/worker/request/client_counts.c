@@ -95,7 +95,7 @@ void client_counts_add(struct worker *worker, const struct counted_reply *counte
 }
 
 void client_counts_add_request(const struct connection *connection, struct reply_mark mark) {
-    const struct request *request = &connection->requests->items[connection->requests->next];
+    const struct request *request = connection_next_request(connection);
     if (!request->is_rejected) {
         client_counts_add(connection->home, &(struct counted_reply){.command = request->command,
                                                                     .reply = &connection->reply,

@@ -14,22 +14,16 @@ static int64_t now_ms(void) {
     return clock_monotonic_us() / US_PER_MS;
 }
 
-/* Returns the connection's next request, which must exist. */
-static struct request *next_request(const struct connection *connection) {
-    ASSERT(connection->requests->next < connection->requests->count);
-    return &connection->requests->items[connection->requests->next];
-}
-
 /* Whether the next request is a blocking command outside of MULTI, and its user may run it. */
 static bool may_block(const struct connection *connection) {
-    const struct request *request = next_request(connection);
+    const struct request *request = connection_next_request(connection);
     return request->command != NULL && (request->command->command->flags & COMMAND_BLOCKING) != 0 &&
            !connection_in_multi(connection) &&
            admission_lets_leave(connection->home, connection, request);
 }
 
 struct delay *delay_of(struct connection *connection) {
-    struct request *request = next_request(connection);
+    struct request *request = connection_next_request(connection);
     struct delay *delay = &connection->delay;
     if (!request->is_delayed) {
         const int64_t timeout_ms =
@@ -45,8 +39,9 @@ struct delay *delay_of(struct connection *connection) {
     return delay;
 }
 
-/* A waiting connection stops reading at its first event, so a quiet one needs no system call. */
-bool delay_client_has_left(struct connection *connection) {
+/* Whether the client has closed or reset the connection, possibly after input that is unread. A
+ * waiting connection stops reading at its first event, so a quiet one needs no system call. */
+static bool client_has_left(struct connection *connection) {
     if (connection->watch.is_reading) {
         return false;
     }
@@ -60,7 +55,7 @@ bool delay_is_abandoned(struct connection *connection, int64_t grace_ms) {
     if (!delay->is_outage && waited_ms < DELAY_AWAITED_MS) {
         return false;
     }
-    if (!delay_client_has_left(connection)) {
+    if (!client_has_left(connection)) {
         delay->was_awaited = true;
         return false;
     }
@@ -100,7 +95,7 @@ bool delay_continues(struct connection *connection) {
     }
     const struct reply_mark mark = reply_mark_here(&connection->reply);
     reply_null_array(&connection->reply);
-    connection_count_command(connection, next_request(connection)->command);
+    connection_count_command(connection, connection_next_request(connection)->command);
     dispatch_end_reply(home, connection, mark);
     connection->requests->next++;
     return false;
@@ -113,7 +108,7 @@ void delay_before_retry(struct connection *connection) {
         return;
     }
     if (connection->waits.held.cause == WAIT_FOR_PAUSE
-            ? delay_client_has_left(connection)
+            ? client_has_left(connection)
             : delay_is_abandoned(connection, DELAY_GRACE_MS)) {
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
     }
@@ -123,7 +118,7 @@ void delay_before_retry(struct connection *connection) {
 bool delay_needs_timer(const struct connection *connection) {
     if (connection->is_away || (connection->flags & CONNECTION_WAITED) == 0 ||
         connection->waits.place.hold == HOLD_GATE || connection->face == FACE_TUNNEL ||
-        !next_request(connection)->is_delayed) {
+        !connection_next_request(connection)->is_delayed) {
         return false;
     }
     /* While the socket is watched, a disconnect wakes the request. */
@@ -147,8 +142,7 @@ void delay_sweep(struct connection *connection) {
     }
     const struct wait_span wait = waits_current(connection);
     if ((wait.cause == WAIT_FOR_LOG || wait.cause == WAIT_FOR_QUORUM) &&
-        now_ms() - wait.since_us / US_PER_MS >= DELAY_STALL_MS &&
-        delay_client_has_left(connection)) {
+        now_ms() - wait.since_us / US_PER_MS >= DELAY_STALL_MS && client_has_left(connection)) {
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
         parking_wake_connection(connection, HOLDS_ALL);
     }

@@ -35,8 +35,6 @@ struct connection;
 
 /* Returns the delay of the next request. The first call for a request starts the clock. */
 struct delay *delay_of(struct connection *connection);
-/* Whether the client has closed or reset the connection, possibly after input that is unread. */
-bool delay_client_has_left(struct connection *connection);
 /* Whether rules 1 and 2 drop the next request, with grace_ms in place of DELAY_GRACE_MS. */
 bool delay_is_abandoned(struct connection *connection, int64_t grace_ms);
 /* Whether rule 3 ends the next request, which has not run. */

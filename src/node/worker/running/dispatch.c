@@ -230,24 +230,33 @@ static bool may_be_long(const struct queued_command *command) {
     return executor_may_be_long(command->command->command, command->args_count);
 }
 
-/* A script's command that names the script's first key: its slot and hash are known. */
-static void know_key(struct call *call, const struct connection *connection) {
-    const struct request_list *list = connection->requests;
-    const struct request *script = &list->items[list->next];
+/* Gives the call the slot and hash of the request's first key, which is its argument `index`. */
+static inline void copy_key(struct call *call, uint32_t index, const struct request *request) {
+    call->first_key = index;
+    call->first_slot = request->first_slot;
+    call->first_hash = request->first_hash;
+}
+
+/* Reuses the slot and hash of a script's first key if the script's command names that key. */
+static void reuse_script_key(struct call *call, const struct connection *connection) {
+    const struct request *script = connection_next_request(connection);
     uint32_t index = (uint32_t)call->command->keys[0].begin;
     if (script->first_key != 0 && index != 0 && index < call->args_count &&
         span_equal(call->args[index], request_args(connection, script)[script->first_key])) {
-        call->first_key = index;
-        call->first_slot = script->first_slot;
-        call->first_hash = script->first_hash;
+        copy_key(call, index, script);
     }
 }
 
-/* Notes what the reply waits for after a data command that is no request with one key. With a
- * quorum, a command of EXEC with one key waits only for its slot, as the same command does
- * alone. */
-static inline void gate_other_run(const struct worker *worker, struct connection *connection,
-                                  const struct queued_command *command) {
+/* Notes what the reply waits for after a data command. `known` is its request, or NULL. With a
+ * quorum, a command of EXEC with one key waits only for its slot, as the same command does alone. */
+__attribute__((always_inline)) static inline void gate_run(const struct worker *worker,
+                                                           struct connection *connection,
+                                                           const struct queued_command *command,
+                                                           const struct request *known) {
+    if (LIKELY(known != NULL && request_has_one_key(known))) {
+        gate_look(worker, connection, known->first_slot);
+        return;
+    }
     const struct command_entry *entry = command->command;
     if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0) && entry->has_one_key &&
         entry->first_key != 0 && entry->first_key < command->args_count) {
@@ -257,41 +266,43 @@ static inline void gate_other_run(const struct worker *worker, struct connection
     }
 }
 
-/* The common case: a data command whose stores are usable. known: what is known of its first
- * key. reads_long: a constant that is true only in run_read(). */
+/* Calls finish() for a data command, and counts the command for its slot. `reply_before` is the
+ * result of reply_bytes() before the run. */
+__attribute__((always_inline)) static inline void
+finish_data(struct worker *worker, struct connection *connection,
+            const struct queued_command *command, const struct request *known,
+            const struct execution_timer *timer, size_t reply_before) {
+    const int64_t duration_us = finish(worker, connection, command, timer);
+    slot_load_count(
+        worker, &(struct slot_run){.command = command,
+                                   .database = connection->database,
+                                   .known = known,
+                                   .written_bytes = reply_bytes(&connection->reply) - reply_before,
+                                   .is_timed = timer->started_us != 0,
+                                   .duration_us = duration_us,
+                                   .weight = timer->weight});
+}
+
+/* Runs a data command whose stores are usable, which is the common case. `known` is its request, or
+ * NULL inside EXEC or a script. `reads_long` is a constant that is true only in run_read(). */
 __attribute__((always_inline)) static inline void
 run_data(struct worker *worker, struct connection *connection, const struct queued_command *command,
          const struct request *known, bool reads_long) {
     struct call call = call_of(worker, connection, command);
     call.is_confined = permission_confines(connection, command);
     if (LIKELY(known != NULL)) {
-        call.first_key = known->first_key;
-        call.first_slot = known->first_slot;
-        call.first_hash = known->first_hash;
+        copy_key(&call, known->first_key, known);
     } else if ((connection->flags & CONNECTION_IN_SCRIPT) != 0) {
-        know_key(&call, connection);
+        reuse_script_key(&call, connection);
     }
     size_t reply_before = reply_bytes(&connection->reply);
     struct execution_timer timer = executor_begin(&worker->executor, command->command,
                                                   &connection->reply, may_be_long(command));
     executor_run(&worker->executor, &call);
-    if (LIKELY(known != NULL && request_has_one_key(known))) {
-        gate_look(worker, connection, known->first_slot);
-    } else {
-        gate_other_run(worker, connection, command);
+    gate_run(worker, connection, command, known);
+    if (!reads_long || !defer_finish(worker, connection, &timer)) {
+        finish_data(worker, connection, command, known, &timer, reply_before);
     }
-    if (reads_long && defer_finish(worker, connection, &timer)) {
-        return;
-    }
-    int64_t duration_us = finish(worker, connection, command, &timer);
-    slot_load_count(
-        worker, &(struct slot_run){.command = command,
-                                   .database = connection->database,
-                                   .known = known,
-                                   .written_bytes = reply_bytes(&connection->reply) - reply_before,
-                                   .is_timed = timer.started_us != 0,
-                                   .duration_us = duration_us,
-                                   .weight = timer.weight});
 }
 
 /* Runs MGET or EXISTS in one store after the other: steps.h. If that fails, nothing of the run is
@@ -321,17 +332,10 @@ static enum dispatch_outcome run_restore(struct worker *worker, struct connectio
     executor_run(&worker->executor, &call);
     if (call.restoring->is_unfinished) {
         long_restore_pause(worker, connection->requests->restore);
-        return hold_for(worker, HOLD_RESTORE);
+        return hold_for(worker, HOLD_WOKEN);
     }
     connection->flags |= CONNECTION_FOLLOWS;
-    int64_t duration_us = finish(worker, connection, command, &timer);
-    slot_load_count(
-        worker, &(struct slot_run){.command = command,
-                                   .database = connection->database,
-                                   .known = request,
-                                   .written_bytes = reply_bytes(&connection->reply) - reply_before,
-                                   .duration_us = duration_us,
-                                   .weight = timer.weight});
+    finish_data(worker, connection, command, request, &timer, reply_before);
     return DISPATCH_DONE;
 }
 
@@ -345,9 +349,7 @@ static enum dispatch_outcome run_copy(struct worker *worker, struct connection *
     const uint64_t hits = executor->environment.hits;
     struct copying first;
     struct call call = call_of(worker, connection, command);
-    call.first_key = request->first_key;
-    call.first_slot = request->first_slot;
-    call.first_hash = request->first_hash;
+    copy_key(&call, request->first_key, request);
     call.no_touch |= has_begun;
     call.copying = long_copy_resume(worker, connection->requests, &first);
     const size_t reply_before = reply_bytes(&connection->reply);
@@ -360,23 +362,11 @@ static enum dispatch_outcome run_copy(struct worker *worker, struct connection *
         worker->work.command_us += schedule_command_us(&worker->schedule, step_us, 1);
         worker->is_late = true;
         long_copy_pause(worker, connection->requests, call.copying, step_us);
-        return hold_for(worker, HOLD_RESTORE);
+        return hold_for(worker, HOLD_WOKEN);
     }
     timer.started_us -= long_copy_end(connection->requests, call.copying);
-    if (request_has_one_key(request)) {
-        gate_look(worker, connection, request->first_slot);
-    } else {
-        connection->flags |= CONNECTION_FOLLOWS;
-    }
-    const int64_t duration_us = finish(worker, connection, command, &timer);
-    slot_load_count(
-        worker, &(struct slot_run){.command = command,
-                                   .database = connection->database,
-                                   .known = request,
-                                   .written_bytes = reply_bytes(&connection->reply) - reply_before,
-                                   .is_timed = timer.started_us != 0,
-                                   .duration_us = duration_us,
-                                   .weight = timer.weight});
+    gate_run(worker, connection, command, request);
+    finish_data(worker, connection, command, request, &timer, reply_before);
     return DISPATCH_DONE;
 }
 
@@ -539,17 +529,9 @@ static bool run_data_or_wait(struct worker *worker, struct connection *connectio
         return false;
     }
     buffer_free(&waiting.note);
-    if (defer_finish(worker, connection, &timer)) {
-        return true;
+    if (!defer_finish(worker, connection, &timer)) {
+        finish_data(worker, connection, command, NULL, &timer, reply_before);
     }
-    int64_t duration_us = finish(worker, connection, command, &timer);
-    slot_load_count(
-        worker, &(struct slot_run){.command = command,
-                                   .database = connection->database,
-                                   .written_bytes = reply_bytes(&connection->reply) - reply_before,
-                                   .is_timed = timer.started_us != 0,
-                                   .duration_us = duration_us,
-                                   .weight = timer.weight});
     return true;
 }
 
@@ -823,29 +805,29 @@ note_reply(const struct worker *worker, struct connection *connection, const str
 static enum dispatch_outcome execute(struct worker *worker, struct connection *connection,
                                      const struct request *request, bool is_stopped,
                                      const struct route *route, struct reply_mark *mark) {
-    unsigned flags = request->command->command->flags;
+    const struct command *row = request->command->command;
     struct queued_command command = request_command(connection, request);
     if (UNLIKELY((connection->flags & CONNECTION_BULK_SHARE) != 0)) {
         notes_mark_command(worker, 0);
     }
-    if (UNLIKELY((request->command->command->rules & RULE_RUNS_QUEUE) != 0)) {
+    if (UNLIKELY((row->rules & RULE_RUNS_QUEUE) != 0)) {
         note_queue_reply(worker, connection);
-    } else if (UNLIKELY(request->is_for_node) && (flags & COMMAND_PUBSUB) != 0) {
+    } else if (UNLIKELY(request->is_for_node) && (row->flags & COMMAND_PUBSUB) != 0) {
         connection->flags |= CONNECTION_FOLLOWS; /* A shard channel needs no lease here. */
     } else {
-        note_reply(worker, connection, request->command->command);
+        note_reply(worker, connection, row);
     }
-    if (UNLIKELY((flags & COMMAND_GATHERS) != 0) && (flags & COMMAND_PUBSUB) != 0 && !is_stopped &&
-        worker->node->worker_count > 1) {
+    if (UNLIKELY((row->flags & COMMAND_GATHERS) != 0) && (row->flags & COMMAND_PUBSUB) != 0 &&
+        !is_stopped && worker->node->worker_count > 1) {
         return gather_step(worker, connection, &command, route, mark);
     }
-    if (UNLIKELY((request->command->command->rules & RULE_READS_LONG) != 0)) {
+    if (UNLIKELY((row->rules & RULE_READS_LONG) != 0)) {
         return run_read(worker, connection, &command, request);
     }
-    if (UNLIKELY((flags & (COMMAND_WAITS | COMMAND_BLOCKING)) != 0)) {
+    if (UNLIKELY((row->flags & (COMMAND_WAITS | COMMAND_BLOCKING)) != 0)) {
         return run_waiting(worker, connection, &command);
     }
-    if (transaction_runs_script(connection, request->command->command) ||
+    if (transaction_runs_script(connection, row) ||
         (UNLIKELY(request->is_step) && remote_step_of(connection).will_pin)) {
         return run_script(worker, connection, &command, request);
     }
@@ -855,7 +837,7 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     if (UNLIKELY(long_restore_is_wanted(request))) {
         return run_restore(worker, connection, &command, request);
     }
-    if ((request->command->command->rules & RULE_COPIES_VALUE) != 0) {
+    if ((row->rules & RULE_COPIES_VALUE) != 0) {
         return run_copy(worker, connection, &command, request);
     }
     run(worker, connection, &command, request);

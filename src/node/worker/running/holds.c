@@ -124,7 +124,6 @@ static const struct hold_row rows[HOLDS] = {
     ROW(PUBLISH, WAIT_FOR_MEMORY, .retries_first = true),
     ROW(TOKEN, WAIT_FOR_STORE),
     ROW(KEYS_READ, WAIT_FOR_STORE),
-    ROW(RESTORE, WAIT_FOR_NOTHING, at_once),
     ROW(VALIDATION, WAIT_FOR_NOTHING, at_deadline),
     ROW(KEEP, WAIT_FOR_NOTHING, at_timer),
 };

@@ -299,7 +299,7 @@ static inline void run_and_check(struct worker *worker, struct connection *conne
 /* Dispatches the connection's next request under the stop, unless the request has to wait again. */
 static enum dispatch_outcome dispatch_stopped(struct worker *worker,
                                               struct connection *connection) {
-    struct request *request = &connection->requests->items[connection->requests->next];
+    struct request *request = connection_next_request(connection);
     refusal_refresh(worker); /* An earlier call of this stop may have changed the node. */
     const enum remote_outcome routed =
         connection_sees_one_server(connection)

@@ -80,7 +80,6 @@ void long_copy_pause(struct worker *worker, struct request_list *list, struct co
     struct request *request = &list->items[list->next];
     request->copies = (LONG_COPY_STARTS_MAX - copying->starts_left) & 3;
     request->tries = 0; /* The request has got its stores, so it is not starving. */
-    loop_wake(worker->loop);
     if (list->copy == NULL) {
         list->copy = copy_new(worker->node, copying);
         const bool has_keys = key_holds_add(worker->node, &list->copy->holds[SOURCE]) &&

@@ -48,7 +48,6 @@ void long_restore_pause(struct worker *worker, struct long_restore *restore) {
         key_holds_add(worker->node, &restore->hold);
         refusal_refresh(worker);
     }
-    loop_wake(worker->loop);
 }
 
 static void drop_run(struct worker *worker, struct post *post) {

@@ -289,6 +289,12 @@ static inline size_t connection_output_bytes(const struct connection *connection
            connection->output.sent_bytes;
 }
 
+/* Returns the request that is running or will run next. It must exist. */
+static inline struct request *connection_next_request(const struct connection *connection) {
+    ASSERT_IN_TESTS(connection->requests->next < connection->requests->count);
+    return &connection->requests->items[connection->requests->next];
+}
+
 static inline struct span *request_args(const struct connection *connection,
                                         const struct request *request) {
     return connection->requests->spans + request->args_at;

@@ -31,7 +31,7 @@ struct worker;
 
 /* The causes for which a request is held. README.md explains them in "Reasons to wait". */
 enum hold {
-    HOLD_WOKEN, /* none any more: parking_wake_connection() */
+    HOLD_WOKEN, /* none: the request runs again in the next tick, which begins at once */
     HOLD_GATE,
     HOLD_STORE,
     HOLD_READY_KEYS,
@@ -57,7 +57,6 @@ enum hold {
     HOLD_PUBLISH,
     HOLD_TOKEN,
     HOLD_KEYS_READ,
-    HOLD_RESTORE,
     HOLD_VALIDATION,
     HOLD_KEEP,
     HOLDS,

@@ -145,8 +145,7 @@ static void readable(void *context, unsigned events) {
         if (!connection->is_away) {
             connection->watch.is_reading = true;
         }
-        transport_watch_change(&connection->transport,
-                               connection->watch.is_reading ? LOOP_READ : 0);
+        connection_update_watch(connection);
     }
     if ((events & LOOP_READ) == 0) {
         return;
@@ -167,9 +166,8 @@ static void readable(void *context, unsigned events) {
         (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0) {
         /* Its turn has not come yet, or never will: the loop shall not tell of it again and
          * again. */
-        transport_watch_change(&connection->transport,
-                               connection->watch.is_writable ? 0 : LOOP_WRITE);
         connection->watch.is_reading = false;
+        connection_update_watch(connection);
         /* The client may have left, or may have to send on before it reads. */
         parking_wake_connection(connection, HOLDS_ALL & ~HOLD_BIT(HOLD_GATE));
         return;

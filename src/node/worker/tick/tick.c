@@ -154,6 +154,9 @@ static inline void open_gates(struct worker *worker) {
 static void release_stage(struct worker *worker) {
     struct node *node = worker->node;
     const struct node_state *state = node_state(node);
+    if (UNLIKELY(worker->is_paused)) {
+        pause_stage(worker);
+    }
     if (UNLIKELY(node->cluster != NULL)) {
         cluster_read_lease(worker);
         if (worker->index == 0) {
@@ -392,6 +395,91 @@ static bool take_chores(struct worker *worker) {
     return has_chores || worker->housekeeping.is_due;
 }
 
+/* Reads the links and the clients, and runs their requests. */
+static void request_stage(struct worker *worker) {
+    worker_run_remote(worker, REMOTE_RECEIVE);
+    read_stage(worker);
+    tracking_deliver(worker);
+    if (LIKELY(freshness_check(worker))) {
+        run_stage(worker);
+        freshness_check(worker); /* The node may have begun to answer reads meanwhile. */
+    }
+}
+
+/* Checks the lease, and sends replies, pushes and connections. The tick must have been appended. */
+static void reply_stage(struct worker *worker) {
+    if (UNLIKELY(worker->node->cluster != NULL)) {
+        cluster_check_lease(worker);
+    }
+    if (UNLIKELY(worker->fetching != NULL)) {
+        fetching_settle(worker);
+    }
+    if (UNLIKELY(!list_is_empty(&worker->serving.served))) {
+        serving_send(worker);
+    }
+    tracking_deliver(worker);
+    ASSERT_IN_TESTS(oplog_batch_bytes(&worker->batch) == 0);
+    send_stage(worker);
+    mail_send_stage(worker);
+    if (!list_is_empty(&worker->closing)) {
+        worker_free_closed(worker);
+    }
+}
+
+/* Does the worker's housekeeping, and completes what that and the store's housekeeping have left. */
+static void housekeeping_stage(struct worker *worker) {
+    housekeeping_tick(worker);
+    if (UNLIKELY(!list_is_empty(&worker->closing))) {
+        worker_free_closed(worker); /* Housekeeping closes idle and evicted clients. */
+    }
+    gate_append(worker);
+    tracking_deliver(worker);
+}
+
+/* Sets the deadlines and submits the disk reads that will wake the worker. */
+static void prepare_sleep(struct worker *worker) {
+    if (UNLIKELY(atomic_load_explicit(&worker->serving.has_passed_over, memory_order_relaxed))) {
+        deadlines_add(worker, deadline_us_in(SERVING_RETRY_MS));
+    }
+    if (UNLIKELY(worker->is_paused)) {
+        pause_stage(worker); /* The pause may have begun in this tick. */
+    }
+    if (UNLIKELY(deadlines_end_tick(worker))) {
+        deadlines_add(worker, worker->gate.due_us);
+        deadlines_add(worker, quorum_gate_next_due_us(worker));
+    }
+    if (UNLIKELY(worker->cold_reads != NULL)) {
+        cold_reads_submit(worker);
+    }
+}
+
+/* Runs the stages of a tick in their order. */
+static void run_stages(struct worker *worker) {
+    const bool is_urgent = take_chores(worker);
+    const bool has_waited = worker->locks.has_reserved;
+    release_stage(worker);
+    mail_receive_stage(worker);
+    if (UNLIKELY(node_cold(worker->node) != NULL)) {
+        fetching_begin_tick(worker);
+    }
+    store_stage(worker, is_urgent || has_waited);
+    if (UNLIKELY(has_waited)) {
+        housekeeping_of_store(worker, true); /* While the store is still reserved. */
+    }
+    request_stage(worker);
+    gate_append(worker);
+    stop_stage(worker);
+    if (is_urgent || worker->work.read_bytes >= INPUT_BYTES) {
+        worker->tick.last_urgent = worker->tick.count;
+    }
+    reply_stage(worker);
+    if (LIKELY(!has_waited)) {
+        housekeeping_of_store(worker, is_urgent);
+    }
+    housekeeping_stage(worker);
+    prepare_sleep(worker);
+}
+
 void worker_tick(struct worker *worker) {
     ASSERT_IN_TESTS(worker_may_touch(worker));
     poll_stage(worker);
@@ -407,72 +495,7 @@ void worker_tick(struct worker *worker) {
     } else {
         locks_begin_tick(worker);
     }
-    bool is_urgent = take_chores(worker);
-    bool has_waited = worker->locks.has_reserved;
-    if (UNLIKELY(worker->is_paused)) {
-        pause_stage(worker);
-    }
-
-    release_stage(worker);
-    mail_receive_stage(worker);
-    if (UNLIKELY(node_cold(worker->node) != NULL)) {
-        fetching_begin_tick(worker);
-    }
-    store_stage(worker, is_urgent || has_waited);
-    if (UNLIKELY(has_waited)) {
-        housekeeping_of_store(worker, true); /* While the store is still reserved. */
-    }
-    worker_run_remote(worker, REMOTE_RECEIVE);
-    read_stage(worker);
-    tracking_deliver(worker);
-    if (LIKELY(freshness_check(worker))) {
-        run_stage(worker);
-        freshness_check(worker); /* The node may have begun to answer reads meanwhile. */
-    }
-    gate_append(worker);
-    stop_stage(worker);
-    if (UNLIKELY(worker->node->cluster != NULL)) {
-        cluster_check_lease(worker);
-    }
-    if (UNLIKELY(worker->fetching != NULL)) {
-        fetching_settle(worker);
-    }
-    if (UNLIKELY(!list_is_empty(&worker->serving.served))) {
-        serving_send(worker);
-    }
-    tracking_deliver(worker);
-    if (is_urgent || worker->work.read_bytes >= INPUT_BYTES) {
-        worker->tick.last_urgent = worker->tick.count;
-    }
-    ASSERT_IN_TESTS(oplog_batch_bytes(&worker->batch) == 0);
-    send_stage(worker);
-    mail_send_stage(worker);
-    if (!list_is_empty(&worker->closing)) {
-        worker_free_closed(worker);
-    }
-    if (LIKELY(!has_waited)) {
-        housekeeping_of_store(worker, is_urgent);
-    }
-    housekeeping_tick(worker);
-    if (UNLIKELY(!list_is_empty(&worker->closing))) {
-        worker_free_closed(worker); /* Housekeeping closes idle and evicted clients. */
-    }
-    if (UNLIKELY(atomic_load_explicit(&worker->serving.has_passed_over, memory_order_relaxed))) {
-        deadlines_add(worker, deadline_us_in(SERVING_RETRY_MS));
-    }
-    gate_append(worker);
-    tracking_deliver(worker);
-    if (UNLIKELY(worker->is_paused)) {
-        pause_stage(worker); /* The pause may have begun in this tick. */
-    }
-    if (UNLIKELY(deadlines_end_tick(worker))) {
-        deadlines_add(worker, worker->gate.due_us);
-        deadlines_add(worker, quorum_gate_next_due_us(worker));
-    }
-    if (UNLIKELY(worker->cold_reads != NULL)) {
-        cold_reads_submit(worker);
-    }
-
+    run_stages(worker);
     if (LIKELY(is_only)) {
         tick_work_leave(&worker->work, worker_store(worker));
     }

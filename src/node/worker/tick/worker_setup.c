@@ -61,6 +61,20 @@ void worker_configure_all(const struct node *node) {
 
 /* ---- lifecycle ---- */
 
+/* Calls `visit` with each queue of connections. */
+static void each_queue(struct worker_queues *queues, void (*visit)(struct list *queue)) {
+    struct list *const lists[] = {&queues->readable,    &queues->read_backlog, &queues->runnable,
+                                  &queues->run_backlog, &queues->group,        &queues->suspended,
+                                  &queues->blocked,     &queues->lookers,      &queues->awaiting,
+                                  &queues->overdue,     &queues->stopping};
+    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+        visit(lists[i]);
+    }
+    for (uint32_t i = 0; i < KEYSPACE_STORES_MAX; i++) {
+        visit(&queues->leaving[i]);
+    }
+}
+
 struct worker *worker_new(struct node *node, uint32_t index) {
     struct worker *worker = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*worker));
     memset(worker, 0, sizeof(*worker));
@@ -95,30 +109,17 @@ struct worker *worker_new(struct node *node, uint32_t index) {
         .level_context = node,
     };
     list_init(&worker->connections);
-    list_init(&worker->queues.readable);
-    list_init(&worker->queues.runnable);
-    list_init(&worker->queues.read_backlog);
-    list_init(&worker->queues.run_backlog);
-    list_init(&worker->queues.suspended);
-    list_init(&worker->queues.blocked);
-    list_init(&worker->queues.lookers);
-    list_init(&worker->queues.awaiting);
-    list_init(&worker->queues.overdue);
+    each_queue(&worker->queues, list_init);
     list_init(&worker->serving.served);
     list_init(&worker->quorum_gates);
-    list_init(&worker->queues.stopping);
     list_init(&worker->writable);
     list_init(&worker->put_aside);
-    list_init(&worker->queues.group);
     list_init(&worker->gate.gated);
     worker->gate.due_us = DEADLINE_NEVER;
     parking_init(&worker->parking);
     list_init(&worker->closing);
     list_init(&worker->monitors);
     list_init(&worker->spares.lists);
-    for (uint32_t i = 0; i < KEYSPACE_STORES_MAX; i++) {
-        list_init(&worker->queues.leaving[i]);
-    }
     worker->pubsub = pubsub_new(worker);
     worker->notices = notices_new();
     shared_pushes_join(worker);
@@ -137,20 +138,8 @@ static void drop_queue(struct list *queue) {
 static void drop_travellers(struct worker *worker) {
     mailbox_take_all(&worker->mail.travellers);
     fetching_end(worker);
-    drop_queue(&worker->queues.readable);
-    drop_queue(&worker->queues.runnable);
-    drop_queue(&worker->queues.read_backlog);
-    drop_queue(&worker->queues.run_backlog);
+    each_queue(&worker->queues, drop_queue);
     parking_end(worker);
-    drop_queue(&worker->queues.suspended);
-    drop_queue(&worker->queues.blocked);
-    drop_queue(&worker->queues.lookers);
-    drop_queue(&worker->queues.awaiting);
-    drop_queue(&worker->queues.overdue);
-    drop_queue(&worker->queues.stopping);
-    for (uint32_t i = 0; i < KEYSPACE_STORES_MAX; i++) {
-        drop_queue(&worker->queues.leaving[i]);
-    }
 }
 
 static void end_remote(struct worker *worker) {
