@@ -175,11 +175,12 @@ void replication_links_publish(struct replication *replication,
 uint32_t replication_links_read(struct replication *replication,
                                 struct replication_link links[REPLICATION_LINKS_MAX]);
 
-/* What replicas and slot migrations need from this node, as of the last publication. */
+/* The demands of replicas and slot migrations on this node, as of the last
+ * replication_links_publish(). */
 struct replication_demand {
-    uint64_t needs;        /* the oldest WAL offset, or RETENTION_NOBODY */
-    bool is_syncing;       /* a replica is in a full sync. A backup is no replica */
-    bool is_syncing_redis; /* and it uses the protocol of Redis */
+    uint64_t needs;        /* the oldest WAL offset that they need, or RETENTION_NOBODY */
+    bool is_syncing;       /* a replica is in a full sync. Backups do not count */
+    bool is_syncing_redis; /* such a replica uses the Redis replication protocol */
     bool feeds_site;       /* a replica is in a standby site */
 };
 struct replication_demand replication_demand(struct replication *replication);

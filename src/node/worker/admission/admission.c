@@ -156,7 +156,7 @@ static enum admission for_snapshot(const struct applicant *applicant) {
     return hold_if(waits, applicant, HOLD_SNAPSHOT);
 }
 
-/* ---- who asks, and what for ---- */
+/* ---- the client and its command ---- */
 
 static bool needs_login(const struct command_entry *entry) {
     return (entry->command->flags & COMMAND_NO_AUTH) == 0 &&
@@ -272,7 +272,8 @@ bool admission_check_user(struct worker *worker, struct connection *connection,
 
 #define WRITES (COMMAND_WRITE | COMMAND_MAY_REPLICATE)
 
-/* Its flags (enum command_flag). What EXEC may change, and when, follows from its queue. */
+/* Returns the request's flags (enum command_flag). For EXEC, the flags that say whether it writes
+ * and when it may run come from its queue. */
 static unsigned flags_of(const struct worker *worker, const struct connection *connection,
                          const struct request *request) {
     const struct queued_command command = request_command(connection, request);
@@ -347,8 +348,8 @@ __attribute__((noinline)) static enum admission without_lease(struct worker *wor
     return ADMISSION_REFUSED;
 }
 
-/* Makes a request wait while a move hands its slot over. Only the group can end such a hold, so
- * without a leader the request is refused. */
+/* A request waits during the cutover of its slot. Only a change of the topology ends that wait, so
+ * the request is refused if the cluster has no leader. */
 static enum admission for_moves(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
     const struct cluster *cluster = worker->node->cluster;
@@ -402,13 +403,12 @@ __attribute__((noinline)) static enum admission for_keyed_refusal(struct worker 
     return ADMISSION_GRANTED;
 }
 
-/* Refuses a request that another node has to serve, or that none can. As in Redis, the error is
- * EXEC's whole answer. */
+/* Refuses a request that another node must serve, or that no node can serve. */
 static enum admission for_slots(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
     struct connection *connection = applicant->connection;
     const struct request *request = applicant->request;
-    /* With a plan, EXEC was let through before its own commands changed the map. */
+    /* With a plan, EXEC was admitted before its own commands changed the topology. */
     if (request->is_for_node || connection->plan.wait != NULL) {
         return ADMISSION_GRANTED;
     }
@@ -428,7 +428,7 @@ static enum admission for_slots(const struct applicant *applicant) {
     return of_refusal == ADMISSION_GRANTED ? ADMISSION_REFUSED : of_refusal;
 }
 
-/* ---- what nodes of earlier versions cannot read ---- */
+/* ---- feature levels ---- */
 
 /* Admits a request by the feature level and the databases that it needs. */
 static enum admission for_features(const struct applicant *applicant) {
@@ -476,10 +476,11 @@ static bool ignores_state(const struct worker *worker, const struct connection *
              (node_has_flag(node, NODE_IS_LOADING) && is_of_connection)));
 }
 
-/* Makes a request wait while a transaction over shards has pinned one of its slots. A replica
- * without a lease promises no order, so it holds nothing. PIN also waits for a hand-over, and for a
- * move that holds writes, and takes no slot that CLUSTER SETSLOT has marked. While a release of
- * slots is pending, PIN neither takes these slots nor reserves the shard. */
+/* A request waits while a cross-shard transaction has locked one of its slots. A replica without a
+ * lease promises no order, so it holds nothing. PIN, the step that locks slots, also waits for a
+ * planned failover and for a slot migration that holds writes. It is refused for a slot that
+ * CLUSTER SETSLOT has marked. While a release of slots is pending, PIN neither locks these slots
+ * nor reserves the shard. */
 static enum admission for_pins(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
     struct connection *connection = applicant->connection;
@@ -548,8 +549,8 @@ static enum admission for_entry_pause(const struct applicant *applicant) {
                : ADMISSION_GRANTED;
 }
 
-/* Nothing may refuse a request that has begun: a gather, a transaction that another node has run,
- * a committed override, or a cross-shard step that has its pins or comes from a resolver. */
+/* Nothing may refuse a request that has begun: a gather, a transaction that another node has run, a
+ * committed override, or a cross-shard step that has its slot locks or comes from a resolver. */
 static enum admission for_begun(const struct applicant *applicant) {
     const struct worker *worker = applicant->worker;
     const struct connection *connection = applicant->connection;
@@ -570,8 +571,8 @@ static enum admission for_begun(const struct applicant *applicant) {
                : ADMISSION_EXEMPT;
 }
 
-/* A Sentinel answers whatever the state of the data is. Only a busy script keeps the commands from
- * running that need a stop or wait for the cluster. */
+/* The Sentinel port answers regardless of the state of the data. During a busy script, it refuses
+ * only the commands that need a stop or wait for the cluster. */
 static enum admission for_sentinel(const struct applicant *applicant) {
     const bool runs = applicant->connection->face == FACE_SENTINEL &&
                       (node_state(applicant->worker->node)->busy_error == NULL ||
@@ -646,8 +647,8 @@ static enum admission for_state(const struct applicant *applicant) {
     return ADMISSION_GRANTED;
 }
 
-/* A blocked write stays blocked while the WAL takes nothing. A former primary of a cluster keeps it
- * until a map names the successor. */
+/* A blocked write stays blocked while the WAL accepts no records. On a former primary of a cluster,
+ * it stays blocked until the topology names the successor. */
 static enum admission for_woken_write(const struct applicant *applicant) {
     const struct worker *worker = applicant->worker;
     const bool has_made_way = worker->node->cluster != NULL && node_state(worker->node)->is_replica;
@@ -668,7 +669,7 @@ static enum admission for_held_keys(const struct applicant *applicant) {
     return hold_if(waits, applicant, HOLD_KEY);
 }
 
-/* ---- what the run needs ---- */
+/* ---- resources for the run ---- */
 
 /* The request goes to the worker of a busy store, or waits for that store here. */
 static enum admission for_route(const struct applicant *applicant) {
@@ -698,8 +699,8 @@ static enum admission for_queue(const struct applicant *applicant) {
     return is_refused ? refuse(applicant, ADMISSION_OUT_OF_MEMORY) : ADMISSION_GRANTED;
 }
 
-/* EXEC: what its commands want of the cluster's map is settled before they run, so that a stop does
- * not wait for it. False: it is not yet. */
+/* Commits the topology changes of a transaction before EXEC runs, so that no stop has to wait for
+ * them. Returns false until the cluster has answered. */
 static bool plan_queue(struct worker *worker, struct connection *connection) {
     const struct node *node = worker->node;
     if (connection->plan.wait == NULL) {
@@ -786,7 +787,7 @@ __attribute__((noinline)) static enum admission at_maxmemory(struct worker *work
 }
 
 /* Evicts or spills before any command. Only a command that can take more memory is refused. A
- * request for which the other workers stand still has waited before, and is not held again. */
+ * request that runs in a stop has passed this row before, and is not held again. */
 static enum admission for_memory(const struct applicant *applicant) {
     const enum removal_room room = make_room(applicant);
     applicant->connection->permit.had_memory = room != REMOVAL_NO_ROOM;

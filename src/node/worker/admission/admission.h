@@ -72,8 +72,8 @@ enum admission admission_decide_plain(struct worker *worker, struct connection *
 bool admission_takes_token(const struct worker *worker, const struct connection *connection,
                            const struct request *request);
 
-/* Whether the front may forward the request. False: admission_decide() is going to refuse it for
- * its arguments or its client, or CLIENT PAUSE holds it. Writes nothing. */
+/* Whether the entry node may forward the request. False if admission_decide() will refuse it for
+ * its arguments or its client, or if CLIENT PAUSE holds it. Writes nothing. */
 bool admission_lets_leave(const struct worker *worker, const struct connection *connection,
                           const struct request *request);
 
@@ -148,9 +148,9 @@ admission_is_plain(const struct worker *worker, const struct connection *connect
 bool admission_queue_relies_on_lease(const struct worker *worker,
                                      const struct connection *connection);
 
-/* A command that waited for a key may run now that the key is ready. It was admitted when it came,
- * and a write that was admitted just now has woken it: only what may hold up its own writes is
- * looked at. False: it waits on until that ends. */
+/* Whether a blocked command may run now that its key is ready. The command was admitted when it
+ * arrived, so only the reasons that can delay its writes are checked. If the result is false, it
+ * stays blocked. */
 bool admission_may_serve(const struct worker *worker, uint32_t database,
                          const struct queued_command *command);
 

@@ -13,15 +13,15 @@
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
 #define ADMISSION_LOADING "LOADING Redis is loading the dataset in memory"
 
-/* As many replicas as min-replicas-to-write asks for were heard within min-replicas-max-lag. */
+/* Whether at least min-replicas-to-write replicas have reported within min-replicas-max-lag. */
 bool admission_has_replicas(const struct node *node);
 
-/* Who was heard since then, by clock_monotonic_us() / 1000, counts for that:
- * quorum_heard_since(). */
+/* Returns the time, in monotonic milliseconds, since which a replica must have reported to count
+ * toward min-replicas-to-write. See quorum_heard_since(). */
 int64_t admission_heard_from_ms(const struct node *node);
 
-/* Refuses what the node cannot do now: commands that need the data while it is loading or fenced,
- * and writes while they cannot be kept. Returns true if the reply has the error. */
+/* Refuses commands that need the data while the node is loading or fenced, and writes that the node
+ * cannot make durable. Returns true if the reply has the error. */
 bool node_refusals_apply(struct worker *worker, struct connection *connection,
                          const struct command_entry *entry, unsigned flags);
 

@@ -207,8 +207,8 @@ static bool holds_for_quorum(struct worker *worker, struct connection *connectio
     if (pacing->lagging_members == 0) {
         pacing->quorum_bytes = client->size_bytes;
     } else if (pacing->lagging_members != members) {
-        pacing->due_position =
-            0; /* Only a retry can tell which of several quorums has caught up. */
+        /* Only a retry can tell which of several quorums has caught up. */
+        pacing->due_position = 0;
     }
     if (client->quorum_due_us < pacing->quorum_due_us) {
         pacing->quorum_due_us = client->quorum_due_us;

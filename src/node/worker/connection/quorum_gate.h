@@ -25,7 +25,7 @@
  *     answers (quorum_ask()). So whoever would take this node's place without its knowing has not
  *     got R of the members, and where R + W is more than all, no confirmed write that a read
  *     should have shown. A replica confirms nothing: there a read with R is due at once.
- *  7. Where replicas read under leases, a reply also waits for the watermark (hot/read_leases.h).
+ *  7. Where replicas read under leases, a reply also waits for the watermark (state/read_leases.h).
  *     At a primary that wait ends with the leases, so it has no timeout. At a replica it ends with
  *     MOVED if the link to the primary ends, or after QUORUM_GATE_WATERMARK_MS.
  *  8. Each request gets one reply. When a connection enters the gate, its unsent output may be many

@@ -26,8 +26,8 @@ struct session {
     /* A command with COMMAND_WAITS or COMMAND_BLOCKING sets it instead of writing a reply: what it
      * has begun to wait for, which is the connection's from then on. */
     struct blocked *blocked;
-    /* A script, or SHUTDOWN, sets it instead of writing a reply: it cannot begin yet, and runs
-     * again with the worker's next tick. */
+    /* A script or SHUTDOWN sets this instead of writing a reply. The script is retried when the
+     * write token is free, and SHUTDOWN when the long script has ended. */
     bool waits;
     /* A script sets it instead of writing a reply: it runs again while all workers stand still. */
     bool needs_stop;

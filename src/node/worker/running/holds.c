@@ -44,7 +44,8 @@ static bool at_deadline(struct worker *worker) {
     return worker->deadlines.is_over;
 }
 
-/* The kinds of request that count as large change without an event. */
+/* The timer also ends this wait, because no event announces that a request no longer counts as
+ * large. */
 static bool large_reply_has_left(struct worker *worker) {
     return !worker->overflow.is_on || !large_replies_pause_reads(worker) || at_timer(worker);
 }
@@ -90,8 +91,8 @@ struct hold_row {
     enum wait_cause counts_as;
     /* Whether the requests may go on; NULL if only parking_wake() tells. */
     bool (*has_ended)(struct worker *worker);
-    /* A retry itself works on the cause. So each tick retries the first request, and the others
-     * once that one has left. */
+    /* Set if a retry itself helps to end the cause, as eviction does. Each tick then retries the
+     * first request, and the others once that one has left. */
     bool retries_first;
 };
 

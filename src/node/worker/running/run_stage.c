@@ -44,7 +44,8 @@ static void take_turn(struct worker *worker, struct connection *connection) {
     }
 }
 
-/* At home, and all parsed requests have run. Without a log no reply waits at a gate. */
+/* Queues a connection whose parsed requests have all run, or makes it idle. Runs on its home
+ * worker. The last key is kept only with a WAL, because no reply waits at a gate otherwise. */
 static void requests_finished(struct worker *worker, struct connection *connection) {
     if (node_state(worker->node)->log != NULL) {
         waits_keep_key(connection);
@@ -90,8 +91,9 @@ static void find_route(struct worker *worker, struct connection *connection,
     worker->running = connection;
 }
 
-/* Parks the connection's next request, and times its wait. Earlier replies are still sent. A
- * wait for the shard takes place at home, where a disconnect is visible. */
+/* Parks the connection's next request for worker.hold_cause, and times its wait. Earlier replies
+ * are still sent. If the wait can last as long as an outage, the connection returns to its home
+ * worker, which can detect a disconnect. */
 static void hold(struct worker *worker, struct connection *connection) {
     const enum hold cause = worker->hold_cause;
     waits_hold(worker, connection, holds_wait_cause(cause));
@@ -128,7 +130,8 @@ static bool hold_again(struct worker *worker, struct connection *connection) {
     return true;
 }
 
-/* The common case at little cost: a plain command with one key, which this node serves now. */
+/* Whether the request certainly runs on this node, so that forwarding need not be asked. That is
+ * true of a plain command with one key that this node serves now. */
 static inline bool remote_is_needless(const struct worker *worker,
                                       const struct connection *connection,
                                       const struct request *request) {
@@ -137,8 +140,9 @@ static inline bool remote_is_needless(const struct worker *worker,
                                 connection, request, NULL);
 }
 
-/* Asks the layers above where the request of a connection that sees one server runs. A long
- * copy ends unless its request stays here. Its list may then belong to another thread already. */
+/* Asks forwarding where the request of a standalone client or a tunnel runs. A long copy is dropped
+ * unless the request stays here. The copy is taken out of the request list beforehand, because the
+ * list may belong to another thread afterward. */
 static enum remote_outcome route_remotely(struct worker *worker, struct connection *connection,
                                           struct request *request) {
     struct long_copy *copy = long_copy_take(connection->requests);
@@ -158,8 +162,8 @@ static inline bool has_time(const struct worker *worker) {
     return LIKELY(worker->work.command_us < TICK_COMMANDS_US);
 }
 
-/* Checks the output after a command. A connection whose replies will take the tick's writes is
- * charged the rest of the tick's time, which ends its turn. */
+/* Checks the output limit after a command. If the replies fill a write, the connection is charged
+ * the rest of the tick's time, which ends its turn. */
 static inline void check_output(struct worker *worker, struct connection *connection) {
     if (LIKELY(reply_bytes(&connection->reply) < CONNECTION_OUTPUT_CHECK_BYTES)) {
         return;
@@ -330,8 +334,9 @@ void worker_run_stopped(struct worker *worker, struct connection *connection) {
     if (outcome == DISPATCH_FETCH) {
         return;
     }
-    /* A CLIENT PAUSE that was served by this same stop holds it, a key is held since, an image has
-     * no room for it, memory is running out, or it is to be forwarded now: it waits at home. */
+    /* A request that has not run is retried by its home worker. Since it asked for the stop, a
+     * pause may have begun, a key may be held, memory may have run out, or its slot may have
+     * moved. */
     if (outcome != DISPATCH_SUSPEND && outcome != DISPATCH_HOLD) {
         ASSERT(outcome == DISPATCH_DONE || outcome == DISPATCH_BLOCK);
         list->next++;
@@ -342,14 +347,15 @@ void worker_run_stopped(struct worker *worker, struct connection *connection) {
 
 /* ---- groups ---- */
 
-/* Bytes that were read took time, too: requests make up for it, by half at most. */
+/* Returns how many requests this tick may run. The time spent on reading lowers the limit, by half
+ * of TICK_REQUESTS_MAX at most. */
 static uint64_t requests_max(const struct worker *worker) {
     uint64_t place = worker->work.read_bytes / SCHEDULE_BYTES_PER_US;
     return worker->tick.requests_max -
            (place < TICK_REQUESTS_MAX / 2 ? place : TICK_REQUESTS_MAX / 2);
 }
 
-/* False: the rest waits for the next tick. */
+/* Whether this tick may run further requests. `most` is the result of requests_max(). */
 static bool may_run_more(const struct worker *worker, uint64_t most) {
     return worker->work.requests < most && has_time(worker) && !worker->removal.evicts_on &&
            !worker->serving.needs_stop;
@@ -512,7 +518,7 @@ static void run_busy(struct worker *worker, struct connection *connection) {
             return;
         }
         struct route route = {0};
-        worker->hold_cause = HOLD_SCRIPT;
+        worker->hold_cause = HOLD_SCRIPT; /* For any unfinished outcome that names no cause. */
         if (outcome == REMOTE_RUNS_HERE &&
             dispatch_request(worker, connection, request, true, &route) != DISPATCH_DONE) {
             hold(worker, connection);
@@ -528,8 +534,9 @@ static void run_busy(struct worker *worker, struct connection *connection) {
     }
 }
 
-/* Whether a parked request is retried while a script is busy. SHUTDOWN is answered then, and so are
- * requests that wait for a store, which the script may have. Others can time out or be recalled. */
+/* Whether a parked request is retried while a script is busy. SHUTDOWN must be answered then, and
+ * so must a request that waits for a store, which the script may have locked. Delayed requests and
+ * cross-shard steps can time out or be recalled. */
 static bool is_retried_while_busy(struct connection *connection) {
     const unsigned wanted = COMMAND_ALLOW_BUSY | COMMAND_WAITS;
     const struct request_list *list = connection->requests;

@@ -15,15 +15,16 @@ struct long_copy {
     struct node *node;
     int64_t ran_us;
     struct key_hold holds[KEYS];
-    /* After long_copy_drop(): one post to the store of each key. The last one frees the state. */
+    /* long_copy_drop() sends one post to the store of each key. The post that runs last frees this
+     * struct. */
     struct post posts[KEYS];
     atomic_uint posts_left;
-    char names[]; /* of both keys */
+    char names[]; /* the bytes of the source key, and then of the target key */
 };
 
 /* ---- lifecycle ---- */
 
-/* Returns a state that takes over the copying. It holds no key yet. */
+/* Allocates the state for further runs, and moves `copying` into it. The keys are not held yet. */
 static struct long_copy *copy_new(struct node *node, const struct copying *copying) {
     const struct span *keys = copying->keys;
     struct long_copy *copy =
@@ -56,7 +57,8 @@ static void release_keys(struct long_copy *copy) {
 struct copying *long_copy_resume(struct worker *worker, struct request_list *list,
                                  struct copying *first) {
     struct node *node = worker->node;
-    /* A replica's data can change without a write to a key, so its own commands run at once. */
+    /* A replica applies its primary's writes regardless of key holds, so it copies in a single
+     * run. */
     const bool may_pause = !node_is_led(node) && node->key_holds != NULL;
     if (list->copy != NULL && may_pause) {
         list->copy->copying.is_unfinished = false;
@@ -79,7 +81,7 @@ void long_copy_pause(struct worker *worker, struct request_list *list, struct co
                      int64_t duration_us) {
     struct request *request = &list->items[list->next];
     request->copies = (LONG_COPY_STARTS_MAX - copying->starts_left) & 3;
-    request->tries = 0; /* The request has got its stores, so it is not starving. */
+    request->tries = 0; /* The request has made progress, so it needs no stop. */
     if (list->copy == NULL) {
         list->copy = copy_new(worker->node, copying);
         const bool has_keys = key_holds_add(worker->node, &list->copy->holds[SOURCE]) &&
@@ -95,8 +97,9 @@ void long_copy_pause(struct worker *worker, struct request_list *list, struct co
 
 int64_t long_copy_end(struct request_list *list, struct copying *copying) {
     struct long_copy *copy = long_copy_take(list);
-    /* A short copy frees as much as it has cloned, usually the value that it has replaced. The next
-     * command of a pipeline then reuses that memory while it is in the CPU cache. */
+    /* A copy that took one run frees as many deleted elements as it has cloned. They are usually
+     * those of the replaced value, so the next command of a pipeline reuses their memory while it
+     * is in the CPU cache. */
     if (copy == NULL && copying->may_pause && copying->clone.is_complete) {
         store_bury_step(copying->clone.store, copying->clone.elements);
     }
@@ -112,12 +115,14 @@ int64_t long_copy_end(struct request_list *list, struct copying *copying) {
 
 /* ---- a request that ends without its last run ---- */
 
+/* Frees the state if the other post has already run. */
 static void end_post(struct long_copy *copy) {
     if (atomic_fetch_sub(&copy->posts_left, 1) == 1) {
         memory_free(copy);
     }
 }
 
+/* Releases the part of the state that belongs to the source's store. */
 static void drop_source(struct worker *worker, struct post *post) {
     struct long_copy *copy = LIST_ENTRY(post, struct long_copy, posts[SOURCE]);
     (void)worker;
@@ -125,6 +130,7 @@ static void drop_source(struct worker *worker, struct post *post) {
     end_post(copy);
 }
 
+/* Releases the clone, which belongs to the target's store. */
 static void drop_clone(struct worker *worker, struct post *post) {
     struct long_copy *copy = LIST_ENTRY(post, struct long_copy, posts[TARGET]);
     (void)worker;

@@ -23,7 +23,7 @@ struct cluster {
     bool is_primary;    /* of its shard, as the map has it */
     uint32_t quorum;    /* of the cluster's promise: replies wait for so many members at least */
     bool is_released;   /* a former stand-in: the deletion of its copy can get no quorum */
-    bool serves_whole;  /* whole databases are served like plain slots */
+    bool serves_whole;  /* unsharded databases are served like plain slots */
     bool shares_config; /* cluster-shared-config */
     /* Returns the flags of the option with this name or alias, or 0. Any thread. */
     unsigned (*option_flags)(struct span name);
@@ -42,12 +42,12 @@ struct cluster {
     bool cannot_save_strays; /* the last attempt failed, and the next one has not begun */
     struct slot_holds holds;
     struct pin_waits pin_waits;
-    int64_t pin_timeout_ms;  /* a pin without a record ends after so long without a step */
+    int64_t pin_timeout_ms;  /* a slot lock without a record ends after this idle time */
     uint64_t link_extra_ms;  /* member_timing.extra_ms */
-    bool holds_pins_back;    /* a hand-over waits for the end of all pins, so PIN waits */
+    bool holds_pins_back;    /* a planned failover awaits the end of all slot locks */
     struct slot_set staying; /* whole slots that no move takes away: read leases are for them */
     bool keeps_all_slots;    /* all slots of the shard are staying */
-    struct read_leases *read_leases; /* hot/read_leases.h */
+    struct read_leases *read_leases; /* read_leases.h */
     /* The slots that the latest CLUSTER command wants to mark or give up. They cannot be
      * locked while has_pending_release is set. The set changes only while workers are stopped. */
     struct slot_set released;
@@ -79,7 +79,7 @@ struct cluster {
     bool awaits_peers; /* cluster-peers is set, and has not yet led to a cluster with slots */
 };
 
-/* Whether the map lets the anchor's primary add keys to unsharded databases. */
+/* Whether the topology lets the primary of slot 16383 add keys to unsharded databases. */
 static inline bool databases_are_open(const struct cluster *cluster) {
     const struct map *map = cluster->map;
     const struct map_slot *anchor = &map->slots[SLOT_ANCHOR];

@@ -15,7 +15,7 @@ struct slot_holds {
     uint8_t levels[SLOTS];
 };
 
-/* Of a node. Zeroed at first. See admission/pin_waits.h. */
+/* The node's waits for slot locks. Initially zeroed. See admission/pin_waits.h. */
 struct pin_waits {
     atomic_uint_least64_t marks[SLOTS]; /* a ticket, and when it was renewed; 0: none */
     atomic_uint_least64_t shard_mark;   /* of the oldest request that waits for the whole shard */
@@ -31,22 +31,23 @@ struct pin_waits {
 
 /* See slots/slot_notices.h. */
 struct slot_notices {
-    struct slot_set served;       /* slots that clients may still take for this node's */
+    struct slot_set served;       /* slots that clients may still route to this node */
     struct slot_set leaving;      /* slots of this node that are about to go to another one */
     bool is_handing_over;         /* writes are held for a successor */
     int64_t next_ms;              /* no SMIGRATED before this time, by the monotonic clock */
-    bool is_postponed;            /* something is to be told at that time */
-    struct visit visit;           /* tells it */
+    bool is_postponed;            /* a notification is due at that time */
+    struct visit visit;           /* sends that notification */
     atomic_int_least64_t told_ms; /* when a client last got SMIGRATED; 0: never */
 };
 
-/* What workers and the cluster's thread tell each other. See request/databases.h. */
+/* The facts about unsharded databases that the workers and the cluster thread exchange. See
+ * request/databases.h. */
 struct anchor {
-    /* By store: 1 + the number of databases up to the highest whole one with keys. 0: the store's
-     * worker has not looked yet. */
+    /* For each store, 2 + the index of its highest unsharded database with keys, or 1 if it has
+     * none. 0: the store's worker has not checked yet. */
     atomic_uint filled_databases[KEYSPACE_STORES_MAX];
-    atomic_uint least_databases; /* from the cluster's thread: each node has so many; or 0 */
-    atomic_uint poorest_node;    /* likewise: the node of the map that has no more */
+    atomic_uint least_databases; /* the smallest `databases` of any node, or 0 if unknown */
+    atomic_uint poorest_node;    /* that node's index. The cluster thread writes both fields */
 };
 
 #endif

@@ -76,7 +76,7 @@ struct client_waits {
 
 /* The pushes at the end of the output that may become shared. Owner: shared_pushes. */
 struct push_run {
-    struct reply *reply; /* that has the run; NULL: there is none */
+    struct reply *reply; /* contains the pushes; NULL if there are none */
     struct reply_mark begin;
     size_t end_bytes; /* reply_bytes() after the run's last push */
     size_t capacity;  /* of the reply before the current push */
@@ -129,7 +129,8 @@ struct client_origin {
     int64_t created_ms; /* worker.steady_ms */
 };
 
-/* What the client has chosen with CLIENT and HELLO. Owner: client_commands, connection_commands. */
+/* The settings that the client has chosen with CLIENT and HELLO. Owner: client_commands,
+ * connection_commands. */
 struct client_choices {
     char *name;         /* CLIENT SETNAME, or NULL */
     char *library_name; /* CLIENT SETINFO, or NULL */
@@ -144,7 +145,7 @@ struct client_choices {
 /* Owner: maintenance. */
 struct client_maintenance {
     enum maintenance_wish wish;
-    bool has_begun; /* the client was told of a begin, and not yet of the end */
+    bool has_begun; /* an event has been announced to the client, and its end has not */
 };
 
 /* The results of admission. Scripts inside EXEC reuse them, so that the transaction cannot fail
@@ -154,13 +155,14 @@ struct client_permit {
     bool may_write;  /* the running request has passed the disk and replica checks */
 };
 
-/* What the running request asks of the cluster: node.plan_queue. Owner: admission, blocked. */
+/* The change that the running request awaits from the cluster: node.plan_queue. Owner: admission,
+ * blocked. */
 struct client_plan {
     struct blocked *wait; /* or NULL */
     bool has_overrides;   /* the cluster is committing overrides, so the request must run */
 };
 
-/* What WAITSTANDBY has reported. Owner: wait_commands, gate. */
+/* The last result of WAITSTANDBY. Owner: wait_commands, gate. */
 struct client_standby {
     uint64_t change;         /* connection.last_change at the last report */
     bool has_doubtful_write; /* a later write has been through a demotion */

@@ -4,7 +4,8 @@
 #include "node/worker/state/deadlines.h"
 #include "node/worker/state/worker.h"
 
-/* What was appended must be seen by a reader whose wish to be told is not seen here. */
+/* The fence ensures that a reader sees the appended records if it sets log_is_awaited too late to
+ * be seen here. */
 void progress_tell_reader(struct node *node) {
     if (node->log_grew == NULL) {
         return;

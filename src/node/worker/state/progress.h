@@ -39,11 +39,12 @@ static inline void progress_note_change(struct worker *worker) {
  * that wait. On the worker's thread. */
 void progress_begin_tick(struct worker *worker);
 
-/* Something is there for whoever reads the log, or asks replicas. */
+/* Wakes the thread that sends the WAL to replicas, if it is waiting. Call it after an append, or
+ * when there is a question for the replicas. */
 void progress_tell_reader(struct node *node);
 
-/* Somebody may wait for what replicas report, until progress_await_end(). Their links listen at
- * once from now on. */
+/* Announces that a client may wait for the reports of replicas, until progress_await_end().
+ * Meanwhile the replication links read each report at once. */
 void progress_await_begin(struct node *node);
 
 void progress_await_end(struct node *node);

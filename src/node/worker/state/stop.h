@@ -9,7 +9,7 @@
  *
  * A script that has written cannot wait for a stop, since it is half done. It takes over where it
  * stands: stop_take_over(). Then all other workers stand still, an executor that waits for others
- * included. Its request runs afterwards. running/stop_runner.h has these two functions.
+ * included. Its request runs afterwards. running/stop_runner.h declares that function.
  *
  * A thread holds the stop while it is the executor and all others stand still, or has taken over.
  * The thread of a node's only worker always holds it. While no worker runs, every thread does.

@@ -1,4 +1,4 @@
-/* Subscriptions: what a connection listens to, as its limits and its statistics need to know.
+/* Subscriptions: the counts and sizes of a connection's subscriptions, for limits and statistics.
  * pubsub/pubsub.h changes this state.
  *
  * Thread: the worker that has the connection.
@@ -12,7 +12,7 @@ enum pubsub_kind { PUBSUB_CHANNEL, PUBSUB_PATTERN, PUBSUB_SHARD_CHANNEL };
 
 #define PUBSUB_KINDS 3
 
-/* What one connection listens to. Owner: pubsub. */
+/* The channels and patterns of one connection. Owner: pubsub. */
 struct subscriptions {
     struct list lists[PUBSUB_KINDS]; /* by connection_link */
     uint32_t counts[PUBSUB_KINDS];

@@ -20,7 +20,7 @@
 #define SPARE_INPUTS_MAX 64
 #define SPARE_LISTS_MAX 64
 
-/* What a tick did, and the most that one ever did. */
+/* The work of one tick, or the maximum over all ticks. */
 struct tick_work {
     uint64_t accepts;
     uint64_t requests;
@@ -65,17 +65,17 @@ struct pin_claims {
     int64_t due_us;       /* of the next renewal */
 };
 
-/* What the worker is to tell other workers, and what they tell it. Owner: notices. */
+/* The notices that the worker sends to other workers, and receives from them. Owner: notices. */
 struct notices {
     struct notices_post *posts[KEYSPACE_STORES_MAX]; /* by target; NULL: nothing to tell */
     bool has_closed;                                 /* some of them are closed */
-    /* What other workers write, who tell this one. */
+    /* The sending workers write the remaining fields. */
     struct mailbox arrivals;
     atomic_size_t arriving_bytes; /* collected for it, not arrived */
     atomic_uint lost;             /* bits: kinds it was not told of */
 };
 
-/* What other threads send to the worker. Owner: worker, mail. */
+/* The mailboxes through which other threads reach the worker. Owner: worker, mail. */
 struct worker_mail {
     struct mailbox posts;
     struct mailbox store_posts; /* posts that need the worker's store */
