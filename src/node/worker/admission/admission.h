@@ -15,6 +15,7 @@
 #include "node/worker/request/script_footprint.h"
 #include "node/worker/request/session.h"
 #include "node/worker/state/cluster.h"
+#include "node/worker/state/shortage.h"
 
 enum admission {
     ADMISSION_GRANTED,
@@ -40,11 +41,11 @@ enum activity {
     ACTIVE_SLOTS = 1 << 8,    /* in a cluster, cluster_serves() is not sure of the request */
     ACTIVE_MOVES = 1 << 9,    /* a slot migration holds some slots */
     ACTIVE_PINS = 1 << 10,    /* the request's slots may be locked, or have been */
-    ACTIVE_MEMORY = 1 << 11,  /* maxmemory is set */
+    ACTIVE_MEMORY = 1 << 11,  /* the node uses more than maxmemory */
     ACTIVE_COLD = 1 << 12,    /* some values are compressed or on disk */
 };
 
-/* These bits are permanent on many nodes, so the shortcut climbs their rows instead of ending. */
+/* A full cache sets these bits most of the time, so the shortcut climbs their rows instead of ending. */
 #define ACTIVE_IN_SHORTCUT ((unsigned)(ACTIVE_MEMORY | ACTIVE_COLD))
 
 #define ADMISSION_OUT_OF_MEMORY "OOM command not allowed when used memory > 'maxmemory'."
@@ -129,7 +130,8 @@ admission_is_active(unsigned bits, const struct worker *worker, const struct con
             (((bits & ACTIVE_SLOTS) != 0 && !cluster_serves(node->cluster, connection, request)) ||
              ((bits & ACTIVE_MOVES) != 0 && cluster_holds_slots(node->cluster)) ||
              ((bits & ACTIVE_PINS) != 0 && admission_meets_pins(node, connection, request)))) ||
-           ((bits & ACTIVE_MEMORY) != 0 && node->store_options->maxmemory != 0) ||
+           ((bits & ACTIVE_MEMORY) != 0 && node->store_options->maxmemory != 0 &&
+            shortage_exceeds(worker, 0)) ||
            ((bits & ACTIVE_COLD) != 0 && (worker->may_expand || worker->may_fetch));
 }
 

@@ -53,8 +53,9 @@ uint64_t shortage_best_other_offer(const struct worker *owner) {
     return best;
 }
 
-/* The commands before may have changed the stores that the worker has locked. */
-bool shortage_exceeds(struct worker *worker, int64_t bytes) {
+/* Publishes the sizes of the worker's stores first, because earlier commands may have changed them.
+ * With maxmemory, every request calls this function, so its callees are inlined. */
+__attribute__((flatten)) bool shortage_exceeds(const struct worker *worker, int64_t bytes) {
     for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
         worker_publish_heap(worker->node->workers[locks_first(left)]);
     }

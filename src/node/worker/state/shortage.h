@@ -32,7 +32,7 @@ bool shortage_is_tolerated(const struct node *node);
 uint64_t shortage_best_other_offer(const struct worker *owner);
 
 /* Whether the node uses more than maxmemory and so many bytes, which may be negative. */
-bool shortage_exceeds(struct worker *worker, int64_t bytes);
+bool shortage_exceeds(const struct worker *worker, int64_t bytes);
 
 /* Whether no key may be evicted: values can be compressed or go to disk, or the excess is only
  * clients' buffers. */
