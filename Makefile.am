@@ -254,7 +254,7 @@ nobase_dist_doc_DATA = \
 	docs/undo.md docs/upgrades.md docs/images/aging.svg docs/images/cluster.svg docs/images/compression.svg \
 	docs/images/failover.svg docs/images/misses.svg docs/images/neighbors.svg docs/images/performance-cpu.svg \
 	docs/images/performance-memory.svg docs/images/performance-throughput.svg docs/images/slot-migration.svg \
-	docs/images/web-ui.png \
+	docs/images/commands.svg docs/images/pacing.svg docs/images/web-ui.png \
 	redis-compat/README.md tests/benchmark/README.md tests/simulation/README.md tests/soak/README.md \
 	tests/integration/README.md tests/README.md \
 	src/ARCHITECTURE.md src/base/README.md src/base/interpreter/README.md \
