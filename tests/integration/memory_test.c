@@ -185,6 +185,28 @@ START_TEST(memory_of_deleted_data_is_free_for_others_at_once) {
 }
 END_TEST
 
+START_TEST(renaming_a_large_collection_evicts_nothing) {
+    struct server server =
+        server_start(server_worker_options[_i], DEBUG, "--maxmemory-policy allkeys-lru", NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "DEBUG POPULATE 10000 key 200");
+    freeReplyObject(redisCommand(
+        client, "EVAL %s 1 name:0",
+        "for i = 1, 50000 do redis.call('ZADD', KEYS[1], i, string.rep('m', 60) .. i) end"));
+    eventually_int(info(client, "mem_not_counted_for_evict"), <, 256 * 1024);
+    leave_room(client, 1536 * 1024);
+    char command[64];
+    for (int i = 0; i < 10; i++) {
+        snprintf(command, sizeof(command), "RENAME name:%d name:%d", i, i + 1);
+        EXPECT(client, "+OK", command);
+    }
+    EXPECT(client, ":50000", "ZCARD name:10");
+    ck_assert_int_eq(info(client, "evicted_keys"), 0);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(scripts_do_not_outrun_eviction) {
     struct server server = server_start(server_worker_options[_i], "--appendonly no",
                                         "--maxmemory-policy allkeys-lru", NULL);
@@ -472,6 +494,7 @@ int main(void) {
         a_log_that_is_being_closed_does_not_count_as_data,
         memory_that_a_client_had_is_free_for_others_at_once,
         memory_of_deleted_data_is_free_for_others_at_once,
+        renaming_a_large_collection_evicts_nothing,
         scripts_do_not_outrun_eviction,
         small_databases_cost_what_their_keys_cost,
         databases_without_keys_release_their_tables,

@@ -364,7 +364,7 @@ static enum dispatch_outcome run_copy(struct worker *worker, struct connection *
         long_copy_pause(worker, connection->requests, call.copying, step_us);
         return hold_for(worker, HOLD_WOKEN);
     }
-    timer.started_us -= long_copy_end(connection->requests, call.copying);
+    timer.started_us -= long_copy_end(worker, connection->requests, call.copying);
     gate_run(worker, connection, command, request);
     finish_data(worker, connection, command, request, &timer, reply_before);
     return DISPATCH_DONE;

@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "node/worker/connection/refusal.h"
 #include "node/worker/request/key_holds.h"
+#include "node/worker/slots/removal.h"
 
 #include <string.h>
 
@@ -88,14 +89,24 @@ void long_copy_pause(struct worker *worker, struct request_list *list, struct co
                               key_holds_add(worker->node, &list->copy->holds[TARGET]);
         refusal_refresh(worker);
         if (!has_keys) { /* Admission will make the request wait for the other holder. */
-            long_copy_end(list, &list->copy->copying);
+            long_copy_end(worker, list, &list->copy->copying);
             return;
         }
     }
     list->copy->ran_us += duration_us;
 }
 
-int64_t long_copy_end(struct request_list *list, struct copying *copying) {
+/* The clone and the payload are about to count as ordinary memory. Other workers must first see that
+ * the payload belongs to this worker's batch, and that the replaced values can be freed. Otherwise
+ * they would evict keys to make room for both. */
+static void publish_result(struct worker *worker) {
+    worker_publish_batch(worker);
+    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
+        removal_note_keys(worker->node->workers[locks_first(left)]);
+    }
+}
+
+int64_t long_copy_end(struct worker *worker, struct request_list *list, struct copying *copying) {
     struct long_copy *copy = long_copy_take(list);
     /* A copy that took one run frees as many deleted elements as it has cloned. They are usually
      * those of the replaced value, so the next command of a pipeline reuses their memory while it
@@ -103,6 +114,7 @@ int64_t long_copy_end(struct request_list *list, struct copying *copying) {
     if (copy == NULL && copying->may_pause && copying->clone.is_complete) {
         store_bury_step(copying->clone.store, copying->clone.elements);
     }
+    publish_result(worker);
     copying_end(copying);
     if (copy == NULL) {
         return 0;

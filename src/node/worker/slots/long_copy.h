@@ -40,7 +40,7 @@ void long_copy_pause(struct worker *worker, struct request_list *list, struct co
                      int64_t duration_us);
 /* Frees the state after the last run, and returns the duration of the earlier runs. The worker
  * still has the stores of both keys. */
-int64_t long_copy_end(struct request_list *list, struct copying *copying);
+int64_t long_copy_end(struct worker *worker, struct request_list *list, struct copying *copying);
 
 /* Takes the state out of the list, and returns it. It may be NULL. */
 static inline struct long_copy *long_copy_take(struct request_list *list) {
