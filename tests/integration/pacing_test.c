@@ -193,6 +193,29 @@ START_TEST(the_spool_of_a_wal_in_memory_counts_as_wal) {
 }
 END_TEST
 
+START_TEST(the_progress_of_a_save_only_rises_and_ends_at_its_total) {
+    struct confined node;
+    confined_start(&node, "--workers 1");
+    write_keys(&node, "", 0, KEYS / 8);
+    begin_requests(&node);
+    EXPECT(node.client, "+Background saving started", "BGSAVE");
+    expect_pauses(&node);
+    write_keys(&node, "", KEYS, KEYS / 2);
+    set_quota(&node, "50000 100000\n");
+    long long before = 0;
+    for (bool is_running = true; is_running; server_sleep_ms(1) /* pacing */) {
+        redisReply *reply = info_read(node.client);
+        const long long done = info_field(reply, "current_save_keys_processed");
+        is_running = info_field(reply, "rdb_bgsave_in_progress") != 0;
+        ck_assert_int_le(done, info_field(reply, "current_save_keys_total"));
+        ck_assert_int_ge(done, is_running ? before : 0);
+        before = done;
+        freeReplyObject(reply);
+    }
+    confined_stop(&node);
+}
+END_TEST
+
 START_TEST(writes_to_a_half_saved_slot_do_not_wait_for_the_budget) {
     struct confined node;
     confined_start(&node, "--workers 1");
@@ -313,6 +336,7 @@ int main(void) {
     tcase_add_test(tcase, replicated_writes_do_not_make_a_monitoring_client_count);
     tcase_add_loop_test(tcase, a_paced_save_completes_when_its_reason_to_wait_ends, 0, SAVE_CASES);
     tcase_add_test(tcase, the_spool_of_a_wal_in_memory_counts_as_wal);
+    tcase_add_test(tcase, the_progress_of_a_save_only_rises_and_ends_at_its_total);
     tcase_add_test(tcase, writes_to_a_half_saved_slot_do_not_wait_for_the_budget);
     tcase_add_test(tcase, a_full_sync_is_paced_until_writes_need_the_replica);
     tcase_add_test(tcase, an_rdb_file_for_a_redis_replica_is_paced_until_its_lag_is_half_the_limit);

@@ -209,6 +209,9 @@ static bool ends_with_cause(const struct buffer *report, int error) {
 static bool look(struct saving *saving, enum saving_job job, struct saving_outcome *outcome,
                  struct buffer *report) {
     saving->job = job;
+    mutex_lock(&saving->mutex);
+    saving->has_all_keys = false;
+    mutex_unlock(&saving->mutex);
     saving_files_check(saving);
     saving_reserve_lend(saving);
     if (job == SAVING_SNAPSHOT) {
@@ -716,6 +719,8 @@ void saving_cron(struct saving *saving) {
     }
 }
 
+/* The progress never exceeds the total, although a snapshot also captures keys that were created
+ * after it began. It stays at the total while the RDB file is being written. */
 void saving_status_read(struct saving *saving, uint64_t changes, struct saving_status *status) {
     const struct node *node = &saving->server->node;
     const struct node_state *state = node_state(node);
@@ -741,9 +746,14 @@ void saving_status_read(struct saving *saving, uint64_t changes, struct saving_s
         .undo = saving->undo.figures,
         .has_log = state->log != NULL && state->log_gates,
     };
+    if (saving->has_all_keys &&
+        (saving->step.running != SAVING_JOBS || saving->step.unfinished != 0)) {
+        status->keys_done = status->keys_total;
+    }
     mutex_unlock(&saving->mutex);
     if (state->cutting != NULL) {
-        status->keys_done = atomic_load(&state->cutting->keys_done);
+        const uint64_t keys = atomic_load(&state->cutting->keys_done);
+        status->keys_done = keys < status->keys_total ? keys : status->keys_total;
         status->writes_held = atomic_load(&state->cutting->writes_held);
     }
     if (status->has_log) {

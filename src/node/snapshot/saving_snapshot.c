@@ -71,8 +71,10 @@ static void begin_image(void *context) {
     saving->cutting = cutting_begin(node, saving->server->options->store.maxmemory != 0);
 }
 
+/* Under a stop: keeps the statistics of the cut, and ends it. */
 static void end_image(void *context) {
     struct saving *saving = context;
+    saving->has_all_keys = true;
     saving->early_buckets = atomic_load(&saving->cutting->early_buckets);
     saving->writes_held = atomic_load(&saving->cutting->writes_held);
     cutting_end(saving->cutting);
