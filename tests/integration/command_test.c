@@ -39,6 +39,38 @@ START_TEST(count_list_info_and_docs_agree) {
 }
 END_TEST
 
+/* Sends COMMAND in a pipeline, and returns its reply as text. The caller frees the text. */
+static char *describe_all(redisContext *client) {
+    static const char requests[] = "PING\r\nCOMMAND\r\nPING\r\n";
+    char *text = NULL;
+    size_t length = 0;
+    FILE *stream = open_memstream(&text, &length);
+    ck_assert_int_eq(write(client->fd, requests, strlen(requests)), (ssize_t)strlen(requests));
+    EXPECT_NEXT(client, "+PONG");
+    for (char line[1024] = ""; strcmp(line, "+PONG") != 0; fprintf(stream, "%s\n", line)) {
+        client_receive_line(client, line, sizeof(line));
+    }
+    fclose(stream);
+    return text;
+}
+
+START_TEST(a_repeated_command_gets_the_first_reply_of_its_protocol) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *clients[] = {server_connect(&server), server_connect(&server)};
+    client_ask(clients[1], "HELLO 3");
+    char *first[] = {describe_all(clients[0]), describe_all(clients[1])};
+    for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
+        char *again = describe_all(clients[i]);
+        ck_assert(strcmp(again, first[i]) == 0);
+        ck_assert((strstr(again, "\n~1\n") != NULL) == (i == 1));
+        free(again);
+        free(first[i]);
+        redisFree(clients[i]);
+    }
+    server_stop(&server);
+}
+END_TEST
+
 /* Off for everybody, shown nowhere; the server itself still has it. */
 START_TEST(renamed_and_switched_off_commands_are_what_the_config_says) {
     struct server server =
@@ -135,6 +167,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         count_list_info_and_docs_agree,
+        a_repeated_command_gets_the_first_reply_of_its_protocol,
         renamed_and_switched_off_commands_are_what_the_config_says,
         the_arity_that_is_told_is_the_one_that_holds,
         keys_are_found_as_the_specs_say,

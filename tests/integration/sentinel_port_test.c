@@ -122,6 +122,14 @@ static void expect_own_commands(const struct server *node) {
     EXPECT(client, "+OK", "CLIENT SETINFO lib-name test");
     EXPECT(client, "[nil]", "COMMAND INFO get");
     EXPECT(client, "[sentinel]", "COMMAND LIST FILTERBY PATTERN sentinel");
+    /* Neither port may get the other's reply to COMMAND. */
+    redisContext *clients[] = {server_connect(node), client};
+    for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
+        redisReply *all = redisCommand(clients[i], "COMMAND");
+        EXPECT(clients[i], tls_format(":%zu", all->elements).text, "COMMAND COUNT");
+        freeReplyObject(all);
+    }
+    redisFree(clients[0]);
     redisFree(client);
 }
 

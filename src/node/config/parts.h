@@ -77,6 +77,7 @@ struct server {
     struct migrate *migrate;
     struct undo *undo;
     struct memory_reports *memory_reports;
+    _Atomic(struct block *) command_replies[2]; /* of COMMAND in RESP2 and RESP3, once asked for */
     struct web *web;
     atomic_uint web_changes_queued;  /* flushes and option changes in the HTTP thread's inbox */
     atomic_bool web_users_are_stale; /* users may have changed since the web UI compared them */

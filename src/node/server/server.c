@@ -260,6 +260,8 @@ void server_free(struct server *server) {
     latency_free(server->latency);
     undo_free(server->undo);
     memory_reports_free(server->memory_reports);
+    block_release(server->command_replies[0]);
+    block_release(server->command_replies[1]);
     migrate_free(server->migrate);
     failover_destroy(server->failover);
     replica_destroy(server->replica);

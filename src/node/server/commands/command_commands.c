@@ -50,7 +50,8 @@ static size_t command_top_count(const struct session *session) {
     return count;
 }
 
-static void reply_all(struct session *session) {
+/* Describes all commands of the session's port. */
+static void describe_all(struct session *session) {
     const struct command_table *table = session_node(session)->commands;
     reply_array(session->reply, command_top_count(session));
     for (size_t i = 0; i < command_table_count(table); i++) {
@@ -61,8 +62,31 @@ static void reply_all(struct session *session) {
     }
 }
 
-static void command_command(struct session *session) {
-    reply_all(session);
+/* Replies to COMMAND. Many clients send it when they connect, and the command table never changes
+ * after startup, so the first reply in each protocol is kept. */
+static void reply_all(struct session *session) {
+    if (session->connection->face == FACE_SENTINEL) {
+        describe_all(session);
+        return;
+    }
+    struct buffer *text = &session->reply->buffer;
+    _Atomic(struct block *) *kept =
+        &session_server(session)->command_replies[session->reply->protocol == 3];
+    struct block *block = atomic_load(kept);
+    if (block != NULL) {
+        buffer_append_span(text, block_span(block));
+        return;
+    }
+    const size_t start = text->length;
+    describe_all(session);
+    block = block_try_new(text->length - start);
+    if (block != NULL) {
+        block->length = text->length - start;
+        memcpy(block->bytes, text->bytes + start, block->length);
+        if (!atomic_compare_exchange_strong(kept, &(struct block *){NULL}, block)) {
+            block_release(block); /* Another worker was faster. */
+        }
+    }
 }
 
 static void info_command(struct session *session) {
@@ -309,7 +333,7 @@ const struct command command_commands[] = {
         .arity = -1,
         .flags = COMMAND_ROW_FLAGS,
         .categories = CATEGORY_CONNECTION,
-        .session = command_command,
+        .session = reply_all,
         .subcommands = command_subcommands,
         .is_at_sentinel = true,
         .is_for_inspection = true,
