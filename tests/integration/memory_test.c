@@ -359,6 +359,22 @@ START_TEST(library_variables_are_freed_without_further_calls) {
 }
 END_TEST
 
+/* Lua might otherwise free that garbage during the load, and hide the library's size. */
+START_TEST(much_garbage_is_collected_before_a_library_is_loaded) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    /* After its own full cycle, Lua's collector rests until the memory has doubled. */
+    EXPECT(client, ":1500000", "EVAL local\ts=('x'):rep(1500000);collectgarbage();return(#s) 0");
+    ck_assert_int_gt(info(client, "used_memory_lua"), 1500000);
+    freeReplyObject(redisCommand(client, "FUNCTION LOAD %s",
+                                 "#!lua name=l\nredis.register_function('f', function() end)"));
+    ck_assert_int_eq(info(client, "number_of_functions"), 1);
+    ck_assert_int_lt(info(client, "used_memory_lua"), 1500000);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(commands_during_loading_evict_nothing) {
     struct server server = server_start(server_worker_options[_i], DEBUG, NULL);
     redisContext *client = server_connect(&server);
@@ -500,6 +516,7 @@ int main(void) {
         databases_without_keys_release_their_tables,
         databases_that_are_emptied_at_once_share_their_tables,
         library_variables_are_freed_without_further_calls,
+        much_garbage_is_collected_before_a_library_is_loaded,
         commands_during_loading_evict_nothing,
         a_restarted_cluster_primary_logs_all_its_evictions,
         a_removed_replica_does_not_evict_its_copy,

@@ -12,6 +12,8 @@
 
 /* A library's source is copied to the store and to the log. */
 #define SOURCE_COPIES 2
+/* An interpreter of up to this size loads a library without a garbage collection first. */
+#define UNCOLLECTED_BYTES_MAX ((size_t)512 * 1024)
 
 /* Libraries are data, so a reply that shows or changes them waits for the quorum. A node of a
  * cluster is exempt until it has slots: tools give it the libraries before it has replicas. */
@@ -131,7 +133,10 @@ static bool require_level(struct session *session, struct span source, struct bu
 static struct function_library *load_within_memory(struct session *session, struct span source,
                                                    struct span name, struct buffer *error) {
     struct machine *machine = scripts_machine(session->worker);
-    interpreter_collect(machine->interpreter); /* Garbage would hide the library's size. */
+    /* Garbage would hide the library's size. A small interpreter cannot hide enough to matter. */
+    if (interpreter_bytes(machine->interpreter) > UNCOLLECTED_BYTES_MAX) {
+        interpreter_collect(machine->interpreter);
+    }
     machine_begin_memory_checks(machine, session->connection);
     struct function_library *library = functions_load(machine, source, name, error);
     machine_end_memory_checks(machine);
