@@ -7,16 +7,16 @@
 #include "node/worker/slots/removal.h"
 #include "node/worker/state/connection_state.h"
 
-/* Waits until something has changed, and for as long as another worker has taken over: that one may
+/* Waits for the condition variable, and for as long as another worker has taken over: that one may
  * touch all that is this worker's. With the mutex. */
-static void rest(struct stop *stop, const struct worker *worker) {
+static void rest(struct stop *stop, const struct worker *worker, pthread_cond_t *condition) {
     ASSERT_HELD(&stop->mutex);
     stop->resting_workers |= worker_bit(worker);
     if (stop->taker != NULL) {
-        pthread_cond_broadcast(&stop->changed);
+        pthread_cond_broadcast(&stop->halted);
     }
     do {
-        mutex_wait(&stop->changed, &stop->mutex);
+        mutex_wait(condition, &stop->mutex);
     } while (stop->taker != NULL);
     stop->resting_workers &= ~worker_bit(worker);
 }
@@ -30,12 +30,18 @@ static uint64_t wake_others(const struct worker *worker) {
     return others;
 }
 
+/* Whether all workers but the executor stand still. With the mutex. */
+static bool are_all_parked(const struct stop *stop) {
+    const uint64_t still = stop->parked_workers | stop->gone_workers | worker_bit(stop->executor);
+    return (node_all_workers(stop->executor->node) & ~still) == 0;
+}
+
 /* Waits until all other workers stand still. With the mutex. */
 static void halt(struct stop *stop, const struct worker *executor) {
     ASSERT_HELD(&stop->mutex);
-    uint64_t others = wake_others(executor);
-    while (stop->taker != NULL || (others & ~(stop->parked_workers | stop->gone_workers)) != 0) {
-        rest(stop, executor);
+    wake_others(executor);
+    while (stop->taker != NULL || !are_all_parked(stop)) {
+        rest(stop, executor, &stop->halted);
     }
 }
 
@@ -124,12 +130,15 @@ static void execute(struct stop *stop, struct worker *worker) {
     pthread_cond_broadcast(&stop->changed);
 }
 
+/* Waits for the end of the current stop. The last worker to arrive wakes the executor. */
 static void stand_still(struct stop *stop, const struct worker *worker) {
     uint64_t number = stop->stops;
     stop->parked_workers |= worker_bit(worker);
-    pthread_cond_broadcast(&stop->changed);
+    if (are_all_parked(stop)) {
+        pthread_cond_broadcast(&stop->halted);
+    }
     while (stop->executor != NULL && stop->stops == number) {
-        rest(stop, worker);
+        rest(stop, worker, &stop->changed);
     }
 }
 
@@ -144,7 +153,7 @@ bool stop_serve(struct worker *worker) {
     mutex_lock(&stop->mutex);
     for (;;) {
         if (stop->taker != NULL) {
-            rest(stop, worker);
+            rest(stop, worker, &stop->changed);
         } else if (stop->executor != NULL) {
             stand_still(stop, worker);
         } else if (stop->is_asked || !list_is_empty(&stop->waiting) ||
@@ -169,7 +178,7 @@ void stop_take_over(struct worker *worker) {
     atomic_store_explicit(&stop->is_wanted, true, memory_order_release);
     uint64_t others = wake_others(worker);
     while ((others & ~(stop->resting_workers | stop->gone_workers)) != 0) {
-        mutex_wait(&stop->changed, &stop->mutex);
+        mutex_wait(&stop->halted, &stop->mutex);
     }
     mutex_unlock(&stop->mutex);
     begin_alone(worker);
@@ -185,6 +194,7 @@ void stop_give_back(struct worker *worker) {
     mutex_lock(&stop->mutex);
     stop->taker = NULL;
     atomic_store_explicit(&stop->is_taken, false, memory_order_release);
+    pthread_cond_broadcast(&stop->halted); /* An executor may be waiting. */
     pthread_cond_broadcast(&stop->changed);
     mutex_unlock(&stop->mutex);
 }

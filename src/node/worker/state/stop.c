@@ -9,7 +9,7 @@
 
 void stop_init(struct stop *stop) {
     mutex_init(&stop->mutex, MUTEX_STOP);
-    int failed = pthread_cond_init(&stop->changed, NULL);
+    int failed = pthread_cond_init(&stop->changed, NULL) | pthread_cond_init(&stop->halted, NULL);
     ASSERT(failed == 0);
     atomic_init(&stop->is_wanted, false);
     list_init(&stop->waiting);
@@ -30,6 +30,7 @@ void stop_destroy(struct stop *stop) {
     ASSERT(stop->executor == NULL);
     mutex_destroy(&stop->mutex);
     pthread_cond_destroy(&stop->changed);
+    pthread_cond_destroy(&stop->halted);
 }
 
 void stop_wait(struct node *node, struct connection *connection) {
@@ -105,6 +106,6 @@ void stop_leave(struct worker *worker) {
     }
     mutex_lock(&stop->mutex);
     stop->gone_workers |= worker_bit(worker);
-    pthread_cond_broadcast(&stop->changed);
+    pthread_cond_broadcast(&stop->halted);
     mutex_unlock(&stop->mutex);
 }

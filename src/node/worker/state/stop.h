@@ -41,7 +41,8 @@ struct visit {
 
 struct stop {
     struct mutex mutex;
-    pthread_cond_t changed;
+    pthread_cond_t changed;   /* a stop or a takeover has ended */
+    pthread_cond_t halted;    /* for the executor and the taker, which wait for other workers */
     atomic_bool is_wanted;    /* a look at it per tick is all that a stop costs who has none */
     struct list waiting;      /* in CONNECTION_STOP_QUEUED; with the mutex */
     struct list visits;       /* likewise */
