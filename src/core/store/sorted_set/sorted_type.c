@@ -3,6 +3,7 @@
 #include "base/decimal.h"
 #include "base/numbers.h"
 #include "base/structures/listpack.h"
+#include "core/store/cloning.h"
 #include "core/store/features.h"
 #include "core/store/image/debug_digest.h"
 #include "core/store/sorted_set/sorted_codec.h"
@@ -49,6 +50,23 @@ static bool add(struct store *store, struct table_cell *cell, struct span name, 
     return sorted_value_put(store, cell, name, score_read(value));
 }
 
+/* Copies members in the order of their ranks, so that none needs a search. The position is a
+ * rank. */
+static void clone_members(struct cloning *cloning, const struct entry *entry) {
+    struct builder *builder = &cloning->builder;
+    struct sorted_reader reader;
+    struct sorted_member member;
+    sorted_reader_open(&reader, entry, cloning->position, false);
+    while (cloning->work < CLONING_STEP_WORK && sorted_reader_next(&reader, &member)) {
+        sorted_value_append(builder->store, &builder->cell, member.name, member.score);
+        cloning->work += CLONING_ELEMENT_WORK + member.name.length;
+        cloning->position++;
+    }
+    if (cloning->position == sorted_value_count(entry)) {
+        cloning->position = 0;
+    }
+}
+
 static bool fits_pack(const struct store_options *options, const struct pack_size *size) {
     return size->count <= (size_t)options->zset_max_listpack_entries &&
            size->longest_bytes <= (size_t)options->zset_max_listpack_value;
@@ -90,6 +108,7 @@ const struct type sorted_type = {
     .features = FEATURES_COLLECTIONS,
     .image_kind = 11,
     .memory_bytes = sorted_value_memory_bytes,
+    .clone = clone_members,
     .free = sorted_value_free,
     .relocate = sorted_value_relocate,
     .table = sorted_value_table,

@@ -61,6 +61,15 @@ struct run *run_new(struct heap *heap, size_t capacity) {
     return run;
 }
 
+struct run *run_clone(struct heap *heap, const struct run *run, size_t capacity) {
+    ASSERT(run->used <= capacity);
+    struct run *copy = heap_alloc(heap, sizeof(*run) + capacity);
+    memcpy(copy, run, sizeof(*run) + run->used);
+    copy->references = 1;
+    copy->capacity = (uint32_t)capacity;
+    return copy;
+}
+
 struct run *run_resize(struct heap *heap, struct run *run, size_t capacity) {
     ASSERT(run->references == 1 && run->used <= capacity);
     run = heap_realloc(heap, run, sizeof(*run) + run->capacity, sizeof(*run) + capacity);
@@ -187,12 +196,9 @@ void runs_change(struct runs *runs, struct sequence_context *context, uint64_t i
     if (LIKELY(run->references == 1)) {
         return;
     }
-    size_t size = sizeof(*run) + run->capacity;
-    reference->run = heap_alloc(context->heap, size);
-    memcpy(reference->run, run, sizeof(*run) + run->used);
-    reference->run->references = 1;
+    reference->run = run_clone(context->heap, run, run->capacity);
     run->references--;
-    context->copied_bytes += size;
+    context->copied_bytes += sizeof(*run) + run->capacity;
     write_back(runs, context, index, reference);
 }
 

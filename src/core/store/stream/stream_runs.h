@@ -51,6 +51,8 @@ struct sequence_context runs_context(struct heap *heap);
 /* ---- runs ---- */
 
 struct run *run_new(struct heap *heap, size_t capacity);
+/* Returns a copy with one reference. The capacity must hold the content. */
+struct run *run_clone(struct heap *heap, const struct run *run, size_t capacity);
 /* The run, which has one reference, with another capacity; it may move. */
 struct run *run_resize(struct heap *heap, struct run *run, size_t capacity);
 void run_release(struct heap *heap, struct run *run);

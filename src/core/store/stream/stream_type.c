@@ -134,6 +134,11 @@ static uint64_t walk_producers(struct walk *walk, const struct producers *produc
     return piece < producers_count(producers) ? IN_PRODUCERS | (piece + 1) : 0;
 }
 
+/* Returns the position that follows the last group. */
+static uint64_t after_groups(const struct stream_value *stream) {
+    return producers_are_used(stream->producers) ? IN_PRODUCERS : 0;
+}
+
 /* Answers where the walk goes on. */
 static uint64_t walk_group_piece(struct walk *walk, const struct stream_value *stream,
                                  uint64_t position) {
@@ -152,7 +157,16 @@ static uint64_t walk_group_piece(struct walk *walk, const struct stream_value *s
     if (piece + 1 < consumer_pieces + runs_length(&group->pending.runs)) {
         return position + 1;
     }
-    return number + 1 < stream_group_count(stream) ? IN_GROUPS | (number + 1) << PIECE_BITS : 0;
+    return number + 1 < stream_group_count(stream) ? IN_GROUPS | (number + 1) << PIECE_BITS
+                                                   : after_groups(stream);
+}
+
+/* Returns the position that follows a run of entries. */
+static uint64_t after_run(const struct stream_value *stream, uint64_t run) {
+    if (run + 1 < runs_length(&stream->entries)) {
+        return run + 1;
+    }
+    return stream_group_count(stream) > 0 ? IN_GROUPS : after_groups(stream);
 }
 
 static uint64_t walk(const struct entry *entry, uint64_t position, element_visit *visitor,
@@ -165,20 +179,17 @@ static uint64_t walk(const struct entry *entry, uint64_t position, element_visit
     } else if ((position & IN_PRODUCERS) != 0) {
         next = walk_producers(&walk, stream->producers, position & ~IN_PRODUCERS);
     } else {
-        uint64_t runs = runs_length(&stream->entries);
         if (position == 0) {
             walk_stream(&walk, stream);
         }
-        if (position < runs) {
+        if (position < runs_length(&stream->entries)) {
             walk_run(&walk, stream, position);
         }
-        next = position + 1 < runs ? position + 1 : stream_group_count(stream) > 0 ? IN_GROUPS : 0;
+        next = after_run(stream, position);
     }
     buffer_free(&walk.name);
     buffer_free(&walk.value);
-    bool has_producers_left =
-        (position & IN_PRODUCERS) == 0 && producers_are_used(stream->producers);
-    return next == 0 && has_producers_left ? IN_PRODUCERS : next;
+    return next;
 }
 
 /* ---- adding elements ---- */
@@ -350,12 +361,25 @@ static bool add(struct store *store, struct table_cell *cell, struct span name, 
     return true;
 }
 
-/* The clone gets the same runs as the source, so that XTRIM with "~" treats both alike. */
+/* Copies a run of entries as it is, so XTRIM with "~" treats the source and the clone alike. Groups
+ * and producers are copied element by element. */
 static void clone_piece(struct cloning *cloning, const struct entry *entry) {
-    if (cloning->position < runs_length(&stream_of(entry)->entries)) {
-        stream_end_run(stream_of(table_cell_element(cloning->builder.cell)));
+    const struct stream_value *source = stream_of(entry);
+    if (cloning->position >= runs_length(&source->entries)) {
+        cloning_add_piece(cloning, entry);
+        return;
     }
-    cloning_add_piece(cloning, entry);
+    struct stream_value *clone = stream_of(table_cell_element(cloning->builder.cell));
+    clone->last_id = source->last_id;
+    clone->max_deleted_id = source->max_deleted_id;
+    clone->entries_added = source->entries_added;
+    struct sequence_context context = runs_context(&cloning->builder.store->heap);
+    struct run_reference reference;
+    runs_get(&source->entries, cloning->position, &reference);
+    reference.run = run_clone(context.heap, reference.run, reference.run->used);
+    runs_insert(&clone->entries, &context, cloning->position, &reference);
+    cloning->work += reference.run->used;
+    cloning->position = after_run(source, cloning->position);
 }
 
 /* ---- the row ---- */

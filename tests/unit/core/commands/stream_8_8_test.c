@@ -233,9 +233,40 @@ START_TEST(claim_removes_a_bounded_number_of_deleted_ids) {
 }
 END_TEST
 
+/* The source has three runs, of which two lose an entry and the last is deleted. */
+START_TEST(a_copy_has_the_numbers_and_producers_and_changes_alone) {
+    struct call_harness harness;
+    call_harness_open(&harness, families, 3);
+    harness.options.stream_node_max_entries = 100;
+    call_harness_line(&harness, "XADD s IDMP p m * f v");
+    for (int i = 1; i <= 200; i++) {
+        call_harness_line(&harness, "XADD s * f v");
+    }
+    static const struct line lines[] = {
+        {"XDEL s 1700000000000-0 1700000000000-150 1700000000000-200", ":3 ", 0},
+        {"COPY s t", ":1 ", 0},
+    };
+    expect_lines(&harness, lines, UNIT_COUNT(lines));
+    char *described = strdup(call_harness_line(&harness, "XINFO STREAM s"));
+    ck_assert_str_eq(call_harness_line(&harness, "XINFO STREAM t"), described);
+    static const struct line changes[] = {
+        {"XDEL t 1700000000000-199", ":1 ", 0},
+        {"XADD t * g w", "$17 1700000000000-201 ", 0},
+        {"XREVRANGE t + - COUNT 2",
+         "*2 *2 $17 1700000000000-201 *2 $1 g $1 w *2 $17 1700000000000-198 *2 $1 f $1 v ", 0},
+        {"XTRIM t MAXLEN ~ 90", ":99 ", 0},
+    };
+    expect_lines(&harness, changes, UNIT_COUNT(changes));
+    ck_assert_str_eq(call_harness_line(&harness, "XINFO STREAM s"), described);
+    free(described);
+    call_harness_close(&harness);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         released_entries_are_claimed_first_also_in_a_copy,
+        a_copy_has_the_numbers_and_producers_and_changes_alone,
         a_message_is_recognised_within_duration_and_size,
         producers_that_left_are_forgotten_by_later_entries,
         short_lived_producers_do_not_accumulate,

@@ -45,6 +45,7 @@ static const struct model {
      "XREADGROUP GROUP g one COUNT 10 STREAMS " SOURCE
      " >\r\nXREADGROUP GROUP g two STREAMS " SOURCE " >\r\nXREADGROUP GROUP h one STREAMS " SOURCE
      " >\r\nXDEL " SOURCE " 1-5"},
+    {"PING", "XADD " SOURCE " 1-", " f " TEXT_256, "XTRIM " SOURCE " MINID 1-3"},
     {"JSON.SET " SOURCE " $ []", "JSON.ARRAPPEND " SOURCE " $ '[", ",\"" TEXT_32 TEXT_32 "\"]'",
      "PING"},
     {"BF.RESERVE " SOURCE " 0.001 300000", "BF.ADD " SOURCE " item:", "", "PING"},
