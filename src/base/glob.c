@@ -1,3 +1,7 @@
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* memmem() */
+#endif
+
 #include "base/glob.h"
 
 #include "base/block.h"
@@ -112,11 +116,49 @@ static inline bool seek_literal(struct span pattern, struct span text, struct gl
     return found != NULL;
 }
 
+/* Finds the place in the text for the elements between a new star and the next one, so that they
+ * need no retries: literals at their first occurrence, and the pattern's last elements at the end.
+ * Leaves other elements to the caller. Takes linear time. Returns false if there is no place. */
+static bool seek_section(struct span pattern, struct span text, struct glob_progress *at) {
+    const size_t rest = text.length - at->position;
+    size_t end = at->place;
+    size_t elements = 0;
+    bool are_literals = true;
+    for (bool ignored; end < pattern.length && pattern.bytes[end] != '*'; elements++) {
+        if (elements == rest) {
+            return false;
+        }
+        are_literals &= is_literal(pattern.bytes[end]);
+        end +=
+            element_match(span_of(pattern.bytes + end, pattern.length - end), 0, false, &ignored);
+    }
+    if (end == pattern.length) {
+        at->position = text.length - elements;
+        at->star_place = 0;
+    } else if (are_literals) {
+        const char *found =
+            memmem(text.bytes + at->position, rest, pattern.bytes + at->place, elements);
+        if (found == NULL) {
+            return false;
+        }
+        at->position = at->star_position = (size_t)(found - text.bytes);
+    }
+    return true;
+}
+
+enum mode {
+    MODE_PLAIN,
+    MODE_NOCASE,
+    MODE_SECTIONS, /* uses seek_section(), whose work is not counted */
+};
+
 /* Matches until the result is known or the work is spent. Every element but a star takes exactly
  * one byte, so only the last star can still profit from taking more. That bounds the work by
  * pattern length x text length. */
 __attribute__((always_inline)) static inline enum glob_result
-match(struct span pattern, struct span text, bool nocase, struct glob_progress *at, int64_t *work) {
+match(struct span pattern, struct span text, enum mode mode, struct glob_progress *at,
+      int64_t *work) {
+    const bool nocase = mode == MODE_NOCASE;
     if (text.length == 0) {
         /* In redis-server, not even "*" matches an empty text. */
         return pattern.length == 0 ? GLOB_MATCH : GLOB_MISMATCH;
@@ -130,6 +172,9 @@ match(struct span pattern, struct span text, bool nocase, struct glob_progress *
             at->star_position = at->position;
             if (at->place == pattern.length) {
                 return GLOB_MATCH;
+            }
+            if (mode == MODE_SECTIONS && !seek_section(pattern, text, at)) {
+                return GLOB_MISMATCH;
             }
         }
         const bool follows_star = at->star_place != 0 && at->place == at->star_place;
@@ -177,7 +222,7 @@ enum glob_result glob_match_step(struct span pattern, struct span text,
     /* These copies can stay in registers. */
     struct glob_progress at = *progress;
     int64_t left = *work;
-    const enum glob_result result = match(pattern, text, false, &at, &left);
+    const enum glob_result result = match(pattern, text, MODE_PLAIN, &at, &left);
     if (result == GLOB_UNDECIDED) {
         *progress = at;
     }
@@ -188,13 +233,16 @@ enum glob_result glob_match_step(struct span pattern, struct span text,
 bool glob_match(struct span pattern, struct span text) {
     struct glob_progress at = {0};
     int64_t work = INT64_MAX;
+    if (pattern.length > GLOB_SHORT_BYTES) {
+        return match(pattern, text, MODE_SECTIONS, &at, &work) == GLOB_MATCH;
+    }
     return glob_match_step(pattern, text, &at, &work) == GLOB_MATCH;
 }
 
 bool glob_match_nocase(struct span pattern, struct span text) {
     struct glob_progress at = {0};
     int64_t work = INT64_MAX;
-    return match(pattern, text, true, &at, &work) == GLOB_MATCH;
+    return match(pattern, text, MODE_NOCASE, &at, &work) == GLOB_MATCH;
 }
 
 /* ---- shortening ---- */

@@ -7,6 +7,7 @@
 
 #include <stdint.h>
 
+/* Takes linear time, unless a "?", a class or an escape stands between two stars. */
 bool glob_match(struct span pattern, struct span text);
 bool glob_match_nocase(struct span pattern, struct span text);
 

@@ -196,6 +196,50 @@ START_TEST(glob_in_steps_and_at_once_follows_the_definition) {
 }
 END_TEST
 
+/* Only long patterns are matched by sections, and only outside of steps. */
+START_TEST(glob_by_sections_agrees_with_steps) {
+    struct buffer pattern = BUFFER_EMPTY;
+    struct buffer text = BUFFER_EMPTY;
+    struct random random;
+    random_seed(&random, 14);
+    for (int round = 0; round < 60000; round++) {
+        pattern.length = text.length = 0;
+        append_any(&pattern, &random, "ab*?", 2);
+        memset(buffer_reserve(&pattern, GLOB_SHORT_BYTES + 1), '*', GLOB_SHORT_BYTES + 1);
+        buffer_commit(&pattern, GLOB_SHORT_BYTES + 1);
+        append_any(&pattern, &random, round % 2 == 0 ? "aab*" : "aab**?[]^\\", 8);
+        append_any(&text, &random, "aaab*", 10);
+        const struct span whole = buffer_span(&pattern);
+        const enum glob_result expected = glob_match_step(
+            whole, buffer_span(&text), &(struct glob_progress){0}, &(int64_t){INT64_MAX});
+        if (glob_match(whole, buffer_span(&text)) != (expected == GLOB_MATCH)) {
+            ck_abort_msg("round %d", round);
+        }
+    }
+    buffer_free(&pattern);
+    buffer_free(&text);
+}
+END_TEST
+
+/* A matcher that retries at each byte would make 10^12 comparisons for each pattern. */
+START_TEST(glob_of_a_long_pattern_and_a_repetitive_text_ends_soon) {
+    enum { RUN = 1 << 20 };
+    static char pattern[1 + RUN + 2];
+    static char text[2 * RUN + 1];
+    memset(pattern, 'a', sizeof(pattern));
+    memset(text, 'a', sizeof(text));
+    pattern[0] = pattern[RUN + 2] = '*';
+    pattern[RUN + 1] = text[2 * RUN] = 'b';
+    for (size_t length = 2 * RUN; length <= sizeof(text); length++) {
+        const bool has_end = length == sizeof(text);
+        pattern[1] = 'a';
+        ck_assert(glob_match(span_of(pattern, RUN + 3), span_of(text, length)) == has_end);
+        pattern[1] = '?';
+        ck_assert(glob_match(span_of(pattern, RUN + 2), span_of(text, length)) == has_end);
+    }
+}
+END_TEST
+
 START_TEST(glob_shortened_matches_the_same_texts_and_has_short_classes) {
     static const char *const alphabets[] = {"bd", "b-d^", "a\\-\x80", "^-\xff*", "[\x7f?-"};
     struct buffer pattern = BUFFER_EMPTY;
@@ -237,6 +281,8 @@ int main(void) {
         glob_reads_nothing_behind_the_pattern_or_the_text,
         glob_of_many_stars_ends_soon,
         glob_in_steps_and_at_once_follows_the_definition,
+        glob_by_sections_agrees_with_steps,
+        glob_of_a_long_pattern_and_a_repetitive_text_ends_soon,
         glob_shortened_matches_the_same_texts_and_has_short_classes,
     };
     return unit_run(unit_suite("glob", tests, UNIT_COUNT(tests)));
