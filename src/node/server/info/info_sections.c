@@ -135,51 +135,48 @@ static uint64_t system_memory(const struct memory_limit *limit) {
                : (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
-void info_memory(struct buffer *info, struct server *server, const struct tally *tally) {
-    const struct node *node = &server->node;
-    const struct tally_sums sums = tally->sums;
-    const uint64_t maxmemory = (uint64_t)server->options->store.maxmemory;
-    struct cluster_figures cluster;
-    struct memory_figures memory;
-    cluster_figures_read(server->seat, &cluster);
-    memory_figures_of(server, tally, &memory);
-    const struct memory_totals *allocator = &memory.allocator;
-    const uint64_t system = system_memory(server->memory_limit);
-    info_unsigned(info, "used_memory", memory.used);
-    info_size(info, "used_memory_human", memory.used);
-    info_unsigned(info, "used_memory_rss", memory.resident);
-    info_size(info, "used_memory_rss_human", memory.resident);
-    info_unsigned(info, "used_memory_peak", memory.peak);
-    info_size(info, "used_memory_peak_human", memory.peak);
-    info_signed(info, "used_memory_peak_time", tally->samples.memory_peak_ms / 1000);
+/* Appends the totals of the server and of the allocator. */
+static void append_used_memory(struct buffer *info, const struct memory_figures *memory,
+                               int64_t peak_ms) {
+    info_unsigned(info, "used_memory", memory->used);
+    info_size(info, "used_memory_human", memory->used);
+    info_unsigned(info, "used_memory_rss", memory->resident);
+    info_size(info, "used_memory_rss_human", memory->resident);
+    info_unsigned(info, "used_memory_peak", memory->peak);
+    info_size(info, "used_memory_peak_human", memory->peak);
+    info_signed(info, "used_memory_peak_time", peak_ms / 1000);
     info_percent(info, "used_memory_peak_perc",
-                 100 * memory_figures_ratio(memory.used, memory.peak));
-    info_unsigned(info, "used_memory_overhead", memory.overhead);
-    info_unsigned(info, "used_memory_startup", memory.startup);
-    info_unsigned(info, "used_memory_dataset", memory.dataset);
-    info_percent(info, "used_memory_dataset_perc", memory.dataset_share);
-    info_unsigned(info, "allocator_allocated", memory.allocator.allocated);
-    info_unsigned(info, "allocator_active", memory.allocator.active);
-    info_unsigned(info, "allocator_resident", memory.allocator.resident);
-    info_unsigned(info, "allocator_muzzy", memory.allocator.muzzy);
-    info_unsigned(info, "total_system_memory", system);
-    info_size(info, "total_system_memory_human", system);
-    info_unsigned(info, "used_memory_lua", memory.scripts.machine_bytes);
-    info_unsigned(info, "used_memory_vm_eval", memory.scripts.machine_bytes);
-    info_size(info, "used_memory_lua_human", memory.scripts.machine_bytes);
-    info_unsigned(info, "used_memory_scripts_eval", memory.scripts.script_bytes);
-    info_unsigned(info, "number_of_cached_scripts", memory.scripts.count);
-    info_unsigned(info, "number_of_functions", memory.scripts.functions);
-    info_unsigned(info, "number_of_libraries", memory.scripts.libraries);
+                 100 * memory_figures_ratio(memory->used, memory->peak));
+    info_unsigned(info, "used_memory_overhead", memory->overhead);
+    info_unsigned(info, "used_memory_startup", memory->startup);
+    info_unsigned(info, "used_memory_dataset", memory->dataset);
+    info_percent(info, "used_memory_dataset_perc", memory->dataset_share);
+    info_unsigned(info, "allocator_allocated", memory->allocator.allocated);
+    info_unsigned(info, "allocator_active", memory->allocator.active);
+    info_unsigned(info, "allocator_resident", memory->allocator.resident);
+    info_unsigned(info, "allocator_muzzy", memory->allocator.muzzy);
+}
+
+/* Appends the memory and the numbers of scripts and functions. */
+static void append_script_memory(struct buffer *info, const struct scripts_figures *scripts) {
+    info_unsigned(info, "used_memory_lua", scripts->machine_bytes);
+    info_unsigned(info, "used_memory_vm_eval", scripts->machine_bytes);
+    info_size(info, "used_memory_lua_human", scripts->machine_bytes);
+    info_unsigned(info, "used_memory_scripts_eval", scripts->script_bytes);
+    info_unsigned(info, "number_of_cached_scripts", scripts->count);
+    info_unsigned(info, "number_of_functions", scripts->functions);
+    info_unsigned(info, "number_of_libraries", scripts->libraries);
     info_text(info, "used_memory_vm_functions", "0");
-    info_unsigned(info, "used_memory_vm_total", memory.scripts.machine_bytes);
-    info_size(info, "used_memory_vm_total_human", memory.scripts.machine_bytes);
-    info_unsigned(info, "used_memory_functions", memory.scripts.library_bytes);
-    info_unsigned(info, "used_memory_scripts", memory.scripts.script_bytes);
-    info_size(info, "used_memory_scripts_human", memory.scripts.script_bytes);
-    info_unsigned(info, "maxmemory", maxmemory);
-    info_size(info, "maxmemory_human", maxmemory);
-    append_policy(info, server);
+    info_unsigned(info, "used_memory_vm_total", scripts->machine_bytes);
+    info_size(info, "used_memory_vm_total_human", scripts->machine_bytes);
+    info_unsigned(info, "used_memory_functions", scripts->library_bytes);
+    info_unsigned(info, "used_memory_scripts", scripts->script_bytes);
+    info_size(info, "used_memory_scripts_human", scripts->script_bytes);
+}
+
+/* Appends the overhead at each level between used and resident memory. */
+static void append_fragmentation(struct buffer *info, const struct memory_figures *memory) {
+    const struct memory_totals *allocator = &memory->allocator;
     info_ratio(info, "allocator_frag_ratio",
                memory_figures_ratio(allocator->active, allocator->allocated));
     info_signed(info, "allocator_frag_bytes",
@@ -189,11 +186,49 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_signed(info, "allocator_rss_bytes",
                 (int64_t)allocator->resident - (int64_t)allocator->active);
     info_ratio(info, "rss_overhead_ratio",
-               memory_figures_ratio(memory.resident, allocator->resident));
+               memory_figures_ratio(memory->resident, allocator->resident));
     info_signed(info, "rss_overhead_bytes",
-                (int64_t)memory.resident - (int64_t)allocator->resident);
-    info_ratio(info, "mem_fragmentation_ratio", memory_figures_ratio(memory.resident, memory.used));
-    info_signed(info, "mem_fragmentation_bytes", (int64_t)memory.resident - (int64_t)memory.used);
+                (int64_t)memory->resident - (int64_t)allocator->resident);
+    info_ratio(info, "mem_fragmentation_ratio",
+               memory_figures_ratio(memory->resident, memory->used));
+    info_signed(info, "mem_fragmentation_bytes", (int64_t)memory->resident - (int64_t)memory->used);
+}
+
+/* Appends the fields of value compression. */
+static void append_compression(struct buffer *info, const struct tally_sums *sums,
+                               bool is_enabled) {
+    info_bool(info, "tarn_compression_enabled", is_enabled);
+    info_unsigned(info, "tarn_compression_saved_bytes",
+                  sums->compressed.plain_bytes > sums->compressed.bytes
+                      ? sums->compressed.plain_bytes - sums->compressed.bytes
+                      : 0);
+    info_unsigned(info, "tarn_compressed_keys", sums->compressed.keys);
+    info_unsigned(info, "tarn_compressed_bytes", sums->compressed.bytes);
+    info_unsigned(info, "tarn_compressed_original_bytes", sums->compressed.plain_bytes);
+    info_unsigned(info, "tarn_compression_dictionaries", sums->dictionaries);
+    info_unsigned(info, "tarn_compressions", sums->compression.compressions);
+    info_unsigned(info, "tarn_compression_failures", sums->compression.failures);
+    info_unsigned(info, "tarn_decompressions", sums->compression.decompressions);
+}
+
+/* Appends the section "Memory". */
+void info_memory(struct buffer *info, struct server *server, const struct tally *tally) {
+    const struct node *node = &server->node;
+    const struct tally_sums *sums = &tally->sums;
+    const uint64_t maxmemory = (uint64_t)server->options->store.maxmemory;
+    struct cluster_figures cluster;
+    struct memory_figures memory;
+    cluster_figures_read(server->seat, &cluster);
+    memory_figures_of(server, tally, &memory);
+    const uint64_t system = system_memory(server->memory_limit);
+    append_used_memory(info, &memory, tally->samples.memory_peak_ms);
+    info_unsigned(info, "total_system_memory", system);
+    info_size(info, "total_system_memory_human", system);
+    append_script_memory(info, &memory.scripts);
+    info_unsigned(info, "maxmemory", maxmemory);
+    info_size(info, "maxmemory_human", maxmemory);
+    append_policy(info, server);
+    append_fragmentation(info, &memory);
     info_unsigned(info, "mem_not_counted_for_evict", memory.own);
     info_unsigned(info, "mem_replication_backlog", memory.backlog);
     info_unsigned(info, "mem_total_replication_buffers", memory.replication);
@@ -209,24 +244,13 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_text(info, "mem_overhead_db_hashtable_rehashing", "0");
     info_unsigned(info, "active_defrag_running", compacting_running_ms(node) >= 0);
     info_unsigned(info, "lazyfree_pending_objects",
-                  background_pending(node->background) + sums.lazyfree_pending);
-    info_unsigned(info, "lazyfreed_objects", sums.lazyfreed);
-    info_unsigned(info, "tarn_shaped_hashes", sums.shaped_hashes);
-    info_unsigned(info, "tarn_hash_shapes", sums.shapes);
-    info_unsigned(info, "tarn_hash_shapes_bytes", sums.shapes_bytes);
-    info_unsigned(info, "tarn_eviction_history_bytes", sums.eviction_history_bytes);
-    info_bool(info, "tarn_compression_enabled", server->options->store.value_compression);
-    info_unsigned(info, "tarn_compression_saved_bytes",
-                  sums.compressed.plain_bytes > sums.compressed.bytes
-                      ? sums.compressed.plain_bytes - sums.compressed.bytes
-                      : 0);
-    info_unsigned(info, "tarn_compressed_keys", sums.compressed.keys);
-    info_unsigned(info, "tarn_compressed_bytes", sums.compressed.bytes);
-    info_unsigned(info, "tarn_compressed_original_bytes", sums.compressed.plain_bytes);
-    info_unsigned(info, "tarn_compression_dictionaries", sums.dictionaries);
-    info_unsigned(info, "tarn_compressions", sums.compression.compressions);
-    info_unsigned(info, "tarn_compression_failures", sums.compression.failures);
-    info_unsigned(info, "tarn_decompressions", sums.compression.decompressions);
+                  background_pending(node->background) + sums->lazyfree_pending);
+    info_unsigned(info, "lazyfreed_objects", sums->lazyfreed);
+    info_unsigned(info, "tarn_shaped_hashes", sums->shaped_hashes);
+    info_unsigned(info, "tarn_hash_shapes", sums->shapes);
+    info_unsigned(info, "tarn_hash_shapes_bytes", sums->shapes_bytes);
+    info_unsigned(info, "tarn_eviction_history_bytes", sums->eviction_history_bytes);
+    append_compression(info, sums, server->options->store.value_compression);
     memory_limit_append_info(server->memory_limit, info);
 }
 
@@ -261,23 +285,13 @@ static void append_avoidable_misses(struct buffer *info, const struct tally_sums
                100 * memory_figures_ratio(sums->hits + avoidable, sums->hits + sums->misses));
 }
 
-void info_stats(struct buffer *info, struct server *server, const struct tally *tally) {
-    const struct node *node = &server->node;
-    const struct figures_samples *samples = &tally->samples;
-    const struct tally_sums sums = tally->sums;
-    const struct replication_syncs syncs = replication_syncs(server->replication);
-    const uint64_t links_read = sums.link_read_bytes;
-    const uint64_t links_written = sums.link_written_bytes;
-    const uint64_t over_memory_ms = over_memory(samples);
-    const uint64_t ticks_per_second = figures_rate(&samples->ticks);
-    info_unsigned(info, "total_connections_received",
-                  atomic_load(&node->counters.connections_received));
-    info_unsigned(info, "total_commands_processed", sums.commands);
-    info_unsigned(info, "instantaneous_ops_per_sec", figures_rate(&samples->commands));
-    info_unsigned(info, "total_net_input_bytes", sums.read_bytes + links_read);
-    info_unsigned(info, "total_net_output_bytes", sums.written_bytes + links_written);
-    info_unsigned(info, "total_net_repl_input_bytes", links_read);
-    info_unsigned(info, "total_net_repl_output_bytes", links_written);
+/* Appends the totals and rates of network traffic. */
+static void append_traffic(struct buffer *info, const struct tally_sums *sums,
+                           const struct figures_samples *samples) {
+    info_unsigned(info, "total_net_input_bytes", sums->read_bytes + sums->link_read_bytes);
+    info_unsigned(info, "total_net_output_bytes", sums->written_bytes + sums->link_written_bytes);
+    info_unsigned(info, "total_net_repl_input_bytes", sums->link_read_bytes);
+    info_unsigned(info, "total_net_repl_output_bytes", sums->link_written_bytes);
     info_ratio(info, "instantaneous_input_kbps", (double)figures_rate(&samples->read_bytes) / KIB);
     info_ratio(info, "instantaneous_output_kbps",
                (double)figures_rate(&samples->written_bytes) / KIB);
@@ -285,57 +299,40 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
                (double)figures_rate(&samples->link_read_bytes) / KIB);
     info_ratio(info, "instantaneous_output_repl_kbps",
                (double)figures_rate(&samples->link_written_bytes) / KIB);
-    info_unsigned(info, "rejected_connections", atomic_load(&node->counters.connections_rejected));
-    info_unsigned(info, "sync_full", syncs.full);
-    info_unsigned(info, "sync_partial_ok", syncs.partial);
-    info_unsigned(info, "sync_partial_err", syncs.refused);
-    info_unsigned(info, "expired_keys", sums.expired_keys);
-    info_unsigned(info, "expired_subkeys", sums.expired_fields);
+}
+
+/* Appends the counters of expiry and eviction. */
+static void append_removals(struct buffer *info, const struct node *node,
+                            const struct tally *tally) {
+    const struct tally_sums *sums = &tally->sums;
+    const uint64_t over_memory_ms = over_memory(&tally->samples);
+    info_unsigned(info, "expired_keys", sums->expired_keys);
+    info_unsigned(info, "expired_subkeys", sums->expired_fields);
     info_ratio(info, "expired_stale_perc", tally->expired_stale_percent);
-    info_unsigned(info, "expired_time_cap_reached_count", sums.expired_time_cap_reached);
-    info_unsigned(info, "expire_cycle_cpu_milliseconds", sums.expire_us / US_PER_MS);
-    info_unsigned(info, "evicted_keys", sums.evicted_keys);
+    info_unsigned(info, "expired_time_cap_reached_count", sums->expired_time_cap_reached);
+    info_unsigned(info, "expire_cycle_cpu_milliseconds", sums->expire_us / US_PER_MS);
+    info_unsigned(info, "evicted_keys", sums->evicted_keys);
     info_unsigned(info, "evicted_clients", atomic_load(&node->counters.evicted_clients));
     info_unsigned(info, "evicted_scripts", tally->evicted_scripts);
     info_unsigned(info, "total_eviction_exceeded_time",
-                  samples->over_us / US_PER_MS + over_memory_ms);
+                  tally->samples.over_us / US_PER_MS + over_memory_ms);
     info_unsigned(info, "current_eviction_exceeded_time", over_memory_ms);
-    info_unsigned(info, "keyspace_hits", sums.hits);
-    info_unsigned(info, "keyspace_misses", sums.misses);
-    append_avoidable_misses(info, &sums);
-    info_unsigned(info, "pubsub_channels", sums.topics[PUBSUB_CHANNEL]);
-    info_unsigned(info, "pubsub_patterns", sums.topics[PUBSUB_PATTERN]);
-    info_unsigned(info, "pubsubshard_channels", sums.topics[PUBSUB_SHARD_CHANNEL]);
-    info_text(info, "latest_fork_usec", "0");
-    info_text(info, "total_forks", "0");
-    info_unsigned(info, "migrate_cached_sockets", atomic_load(&server->migrate->targets.count));
-    info_text(info, "slave_expires_tracked_keys", "0");
-    append_compaction(info, node, &sums.compaction);
-    const struct tracking_figures tracking = tally->tracking;
-    info_unsigned(info, "tracking_total_keys", tracking.keys);
-    info_unsigned(info, "tracking_total_items", tracking.items);
-    info_unsigned(info, "tracking_total_prefixes", tracking.prefixes);
-    info_text(info, "unexpected_error_replies", "0");
-    info_unsigned(info, "total_error_replies", sums.error_replies);
-    info_text(info, "dump_payload_sanitizations", "0");
-    info_unsigned(info, "total_reads_processed", sums.reads);
-    info_unsigned(info, "total_writes_processed", sums.writes);
-    info_text(info, "io_threaded_reads_processed", "0");
-    info_text(info, "io_threaded_writes_processed", "0");
-    info_text(info, "io_threaded_total_prefetch_batches", "0");
-    info_text(info, "io_threaded_total_prefetch_entries", "0");
-    info_unsigned(info, "client_query_buffer_limit_disconnections",
-                  atomic_load(&node->counters.clients_over_query));
-    info_unsigned(info, "client_output_buffer_limit_disconnections",
-                  atomic_load(&node->counters.clients_over_output));
-    info_text(info, "reply_buffer_shrinks", "0");
-    info_text(info, "reply_buffer_expands", "0");
-    info_unsigned(info, "eventloop_cycles", sums.ticks);
-    info_unsigned(info, "eventloop_duration_sum", sums.busy_us);
-    info_unsigned(info, "eventloop_duration_cmd_sum", sums.command_duration_us);
+}
+
+/* Appends the totals and rates of the workers' event loops. */
+static void append_event_loop(struct buffer *info, const struct tally_sums *sums,
+                              const struct figures_samples *samples) {
+    const uint64_t ticks_per_second = figures_rate(&samples->ticks);
+    info_unsigned(info, "eventloop_cycles", sums->ticks);
+    info_unsigned(info, "eventloop_duration_sum", sums->busy_us);
+    info_unsigned(info, "eventloop_duration_cmd_sum", sums->command_duration_us);
     info_unsigned(info, "instantaneous_eventloop_cycles_per_sec", ticks_per_second);
     info_unsigned(info, "instantaneous_eventloop_duration_usec",
                   ticks_per_second == 0 ? 0 : figures_rate(&samples->busy_us) / ticks_per_second);
+}
+
+/* Appends how often access was denied, by reason. */
+static void append_denials(struct buffer *info, const struct node *node) {
     info_unsigned(info, "acl_access_denied_auth", atomic_load(&node->denials.totals[DENIED_LOGIN]));
     info_unsigned(info, "acl_access_denied_cmd",
                   atomic_load(&node->denials.totals[DENIED_COMMAND]));
@@ -346,6 +343,56 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
                   atomic_load(&node->denials.totals[DENIED_CERTIFICATE]));
     info_unsigned(info, "acl_access_denied_db",
                   atomic_load(&node->denials.totals[DENIED_DATABASE]));
+}
+
+/* Appends the section "Stats". */
+void info_stats(struct buffer *info, struct server *server, const struct tally *tally) {
+    const struct node *node = &server->node;
+    const struct figures_samples *samples = &tally->samples;
+    const struct tally_sums *sums = &tally->sums;
+    const struct replication_syncs syncs = replication_syncs(server->replication);
+    info_unsigned(info, "total_connections_received",
+                  atomic_load(&node->counters.connections_received));
+    info_unsigned(info, "total_commands_processed", sums->commands);
+    info_unsigned(info, "instantaneous_ops_per_sec", figures_rate(&samples->commands));
+    append_traffic(info, sums, samples);
+    info_unsigned(info, "rejected_connections", atomic_load(&node->counters.connections_rejected));
+    info_unsigned(info, "sync_full", syncs.full);
+    info_unsigned(info, "sync_partial_ok", syncs.partial);
+    info_unsigned(info, "sync_partial_err", syncs.refused);
+    append_removals(info, node, tally);
+    info_unsigned(info, "keyspace_hits", sums->hits);
+    info_unsigned(info, "keyspace_misses", sums->misses);
+    append_avoidable_misses(info, sums);
+    info_unsigned(info, "pubsub_channels", sums->topics[PUBSUB_CHANNEL]);
+    info_unsigned(info, "pubsub_patterns", sums->topics[PUBSUB_PATTERN]);
+    info_unsigned(info, "pubsubshard_channels", sums->topics[PUBSUB_SHARD_CHANNEL]);
+    info_text(info, "latest_fork_usec", "0");
+    info_text(info, "total_forks", "0");
+    info_unsigned(info, "migrate_cached_sockets", atomic_load(&server->migrate->targets.count));
+    info_text(info, "slave_expires_tracked_keys", "0");
+    append_compaction(info, node, &sums->compaction);
+    const struct tracking_figures tracking = tally->tracking;
+    info_unsigned(info, "tracking_total_keys", tracking.keys);
+    info_unsigned(info, "tracking_total_items", tracking.items);
+    info_unsigned(info, "tracking_total_prefixes", tracking.prefixes);
+    info_text(info, "unexpected_error_replies", "0");
+    info_unsigned(info, "total_error_replies", sums->error_replies);
+    info_text(info, "dump_payload_sanitizations", "0");
+    info_unsigned(info, "total_reads_processed", sums->reads);
+    info_unsigned(info, "total_writes_processed", sums->writes);
+    info_text(info, "io_threaded_reads_processed", "0");
+    info_text(info, "io_threaded_writes_processed", "0");
+    info_text(info, "io_threaded_total_prefetch_batches", "0");
+    info_text(info, "io_threaded_total_prefetch_entries", "0");
+    info_unsigned(info, "client_query_buffer_limit_disconnections",
+                  atomic_load(&node->counters.clients_over_query));
+    info_unsigned(info, "client_output_buffer_limit_disconnections",
+                  atomic_load(&node->counters.clients_over_output));
+    info_text(info, "reply_buffer_shrinks", "0");
+    info_text(info, "reply_buffer_expands", "0");
+    append_event_loop(info, sums, samples);
+    append_denials(info, node);
     info_unsigned(info, "quorum_timeouts", atomic_load(&node->counters.quorum_timeouts));
     info_unsigned(info, "quorum_messages_lost", atomic_load(&node->counters.quorum_messages_lost));
     info_unsigned(info, "tarn_pubsub_dropped_messages",
