@@ -288,6 +288,10 @@ START_TEST(a_small_container_limits_tracked_keys_and_the_invalidations_of_a_scri
 END_TEST
 
 START_TEST(a_redirect_target_that_does_not_read_is_disconnected_from_a_full_node) {
+    if (server_is_sanitized()) {
+        unit_skip("only jemalloc counts the memory of clients");
+        return;
+    }
     struct server server = server_start(server_worker_options[_i], NULL);
     redisContext *reader = server_connect(&server);
     redisContext *target = tracking_connect(&server, "CLIENT TRACKING off");
