@@ -162,6 +162,9 @@ def profile(bench, row):
 
 
 def summary(bench):
+    """Lists the missed targets, if the run has judged any."""
+    if not bench.judged:
+        return
     missed = [(name, figure, target) for name, figure, target, is_met in bench.judged if not is_met]
     print(f"\ntargets met: {len(bench.judged) - len(missed)} of {len(bench.judged)}")
     for name, figure, target in missed:
@@ -218,7 +221,10 @@ def main():
                         "their results (default: build/benchmark)")
     parser.add_argument("--profile", metavar="FILE",
                         help="profile Tarn with perf during the first run of the first row, and exit")
-    group = parser.add_argument_group("threads (also named workers), auto, model")
+    group = parser.add_argument_group(
+        "threads (also named workers), auto, model",
+        "threads compares 1 to N workers with the I/O threads of Redis and Valkey on this machine, and prints a report "
+        "in Markdown. With --workers or --before, it also checks the project's targets.")
     group.add_argument("--workers", metavar="N,...",
                        help="thread counts to compare (default for threads: 1, 2, 4 and so on up to the number of "
                        "cores; for auto: 1,auto)")

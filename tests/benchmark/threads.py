@@ -299,8 +299,10 @@ def run(bench: Bench) -> None:
         # The place of a process's memory moves its figures: each round has new ones, if there is time.
         for numbers in [rounds] if bench.quick else [[number] for number in rounds]:
             rounds_run(bench, setup, entrants, {row: results[row] for row in results if row.has_log == has_log}, numbers)
-    for row, of_row in results.items():
-        row_judge(bench, row, contenders, of_row)
+    # The targets are for development. They would only confuse a user's report about another machine.
+    if bench.options.workers or bench.options.before or bench.quick or "all" in bench.options.what:
+        for row, of_row in results.items():
+            row_judge(bench, row, contenders, of_row)
     text = introduction + threads_report.body(setup, {row.title: of_row for row, of_row in results.items()})
     print(f"\n{text}\nThis report is also in {path}", flush=True)
     path.write_text(text, encoding="utf-8")

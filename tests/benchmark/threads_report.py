@@ -103,7 +103,7 @@ def introduction(setup: Setup, programs: list[Program]) -> str:
 - **Load:** {setup.generators * setup.connections} loopback connections in a closed loop, and {setup.keys:,} random keys with 64-byte values. \
 Load generators: {setup.generators}. No process is pinned to a core.
 - **Method:** medians of interleaved rounds ({setup.rounds} x {setup.seconds:g} s). CPU time is the server's, per command. \
-The p99 is that of the slowest load generator. Ratios compare with the server's first line.
+The p99 is that of the slowest load generator. Speedup and CPU ratio compare with the server's first line.
 """
 
 
@@ -115,7 +115,8 @@ def limits(setup: Setup, threads: str, runs: list[Result]) -> list[str]:
 
 def table(setup: Setup, results: Results) -> str:
     """A line for each server and thread count. The columns are aligned, so the table is legible in a terminal."""
-    lines = [["Server", "Threads", "Commands/s", "Ratio", "Spread", "p99, ms", "CPU, us", "Ratio", "Busy stores", "Limit"]]
+    lines = [["Server", "Threads", "Commands/s", "Speedup", "Spread", "p99, ms", "CPU, us", "CPU ratio", "Busy stores",
+              "Limit"]]
     firsts: dict[str, list[Result]] = {}
     for (name, threads), runs in results.items():
         if len(runs) != setup.rounds:
@@ -123,7 +124,7 @@ def table(setup: Setup, results: Results) -> str:
             continue
         first, rates = firsts.setdefault(name, runs), [run["per_second"] for run in runs]
         lines.append([name, threads, number(statistics.median(rates)), f"{ratio_of(runs, first, 'per_second'):.2f}",
-                      f"{(max(rates) - min(rates)) / statistics.median(rates):.0%}",
+                      f"{(max(rates) - min(rates)) / statistics.median(rates):.0%}" if len(rates) > 1 else "n/a",
                       number(median_of(runs, "p99_us") / 1e3), number(median_of(runs, "cpu_us")),
                       f"{ratio_of(runs, first, 'cpu_us'):.2f}",
                       f"{median_of(runs, 'stores_busy'):.2f}%" if "stores_busy" in runs[0] else "",

@@ -45,9 +45,9 @@ class Threads(unittest.TestCase):
     def test_report_names_limits_and_failed_peers(self) -> None:
         results = {("tarn", "1"): runs(1e5), ("tarn", "4"): runs(4e5, 0.95), ("tarn", "8"): runs(2e5), ("peer", "1"): []}
         text = threads_report.body(SETUP, {"GET": results})
-        self.assertEqual(cells(text), [["tarn", "1", "100,000", "1.00", "0%", "1.50", "10.0", "1.00", "", ""],
-                                       ["tarn", "4", "400,000", "4.00", "0%", "1.50", "2.50", "0.25", "", "generator"],
-                                       ["tarn", "8", "200,000", "2.00", "0%", "1.50", "5.00", "0.50", "", "cores"],
+        self.assertEqual(cells(text), [["tarn", "1", "100,000", "1.00", "n/a", "1.50", "10.0", "1.00", "", ""],
+                                       ["tarn", "4", "400,000", "4.00", "n/a", "1.50", "2.50", "0.25", "", "generator"],
+                                       ["tarn", "8", "200,000", "2.00", "n/a", "1.50", "5.00", "0.50", "", "cores"],
                                        ["peer", "1", "failed", *[""] * 7]])
         self.assertEqual([len(bar) for bar in re.findall(r"\d (#+)", text)], [10, 40, 20])
         self.assertEqual(re.findall(r"Limit `(\w+)`", text), ["cores", "generator"])
@@ -68,7 +68,7 @@ class Threads(unittest.TestCase):
                          ["GET", "GET", "SET", "SET", "MGET of 10 keys", "MGET of 10 keys"])
         self.assertEqual([line[:2] for line in cells(text)], [["tarn", "1"], ["tarn", "2"]] * 6)
         for line in cells(text):
-            self.assertRegex(" ".join(line[2:]), r"^[\d,.]+ [\d.]+ 0% [\d,.]+ [\d,.]+ [\d.]+ [\d.]+%")
+            self.assertRegex(" ".join(line[2:]), r"^[\d,.]+ [\d.]+ n/a [\d,.]+ [\d,.]+ [\d.]+ [\d.]+%")
 
 
 if __name__ == "__main__":
