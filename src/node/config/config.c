@@ -108,9 +108,12 @@ const struct command_table *config_command_table(const struct config *config) {
     return config->commands;
 }
 
+/* Compares only the options that have a name of the same length. */
 struct config_entry *config_find(const struct config *config, struct span name) {
+    const uint64_t length = length_bit(name.length);
     for (size_t i = 0; i < config->count; i++) {
-        if (option_is_named(config->entries[i].row, name)) {
+        if ((config->entries[i].name_lengths & length) != 0 &&
+            option_is_named(config->entries[i].row, name)) {
             return &config->entries[i];
         }
     }
@@ -246,8 +249,10 @@ struct assignment {
  * notify-keyspace-events shows "An" as "A". */
 static bool assignment_differs(const struct assignment *assignment) {
     const struct option *row = assignment->entry->row;
-    if (row->type == OPTION_CUSTOM &&
-        memcmp(assignment->entry->place, assignment->other, option_place_bytes(row)) != 0) {
+    if (memcmp(assignment->entry->place, assignment->other, option_place_bytes(row)) == 0) {
+        return false;
+    }
+    if (row->type == OPTION_CUSTOM) {
         return true;
     }
     struct buffer texts = BUFFER_EMPTY;

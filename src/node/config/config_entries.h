@@ -36,7 +36,7 @@ struct config_edits {
 
 struct config_entry {
     const struct option *row;
-    uint64_t name_lengths; /* a bit for the length of its name and of its alias, for config_get() */
+    uint64_t name_lengths; /* a bit for the length of its name and of its alias, for searches */
     void *place;
     bool owns_place;  /* the row has no field */
     bool seen;        /* in the source that is being loaded: file or command line */
