@@ -29,6 +29,21 @@ static void restart(struct server *server, const char *options) {
     server_restart(server, options, debug, NULL);
 }
 
+struct replication_id {
+    char text[41];
+};
+
+/* Returns the replication ID that follows this text in INFO. */
+static struct replication_id id_of(redisContext *client, const char *label) {
+    struct replication_id id;
+    redisReply *reply = info_read(client);
+    const char *found = strstr(reply->str, label);
+    ck_assert_ptr_nonnull(found);
+    snprintf(id.text, sizeof(id.text), "%.40s", found + strlen(label));
+    freeReplyObject(reply);
+    return id;
+}
+
 /* ---- tests ---- */
 
 START_TEST(a_replica_takes_all_slots_under_load_and_follows) {
@@ -233,8 +248,13 @@ START_TEST(what_a_primary_wrote_alone_is_kept_aside_when_it_becomes_a_replica) {
     follow(second, one.port);
     wait_for_link(second, true);
     expect_same(first, second);
+    const long long offset = info(second, "master_repl_offset");
     EXPECT(second, "+OK", "REPLICAOF NO ONE");
     EXPECT(second, "+OK", "SET new 2");
+    const struct replication_id old = id_of(first, "master_replid:");
+    ck_assert_int_eq(strcmp(id_of(second, "master_replid2:").text, old.text), 0);
+    ck_assert_int_ne(strcmp(id_of(second, "master_replid:").text, old.text), 0);
+    ck_assert_int_gt(info(second, "second_repl_offset"), offset);
     EXPECT(first, "+OK", "SET key:7 alone");
     EXPECT(first, "+OK", "SET lost alone");
     EXPECT(first, "+OK", "SET lost again");

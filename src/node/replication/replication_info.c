@@ -179,27 +179,24 @@ static void append_id(struct buffer *info, const char *name,
     info_text(info, name, text);
 }
 
-/* The history is what Redis calls a replication id; the one before is its second. */
+/* Appends the current history as Redis' replication ID, and the previous one as its second ID. The
+ * lineage is large, so only these two parts are copied. */
 static void append_ids(struct buffer *info, struct server *server, int64_t offset) {
-    const struct history none = {0};
-    const struct history *second = &none;
-    int64_t second_offset = -1;
-    struct lineage *lineage = memory_alloc_zeroed(sizeof(*lineage));
-    uint64_t changes = 0;
-    replication_lineage_read(server->replication, lineage, &changes);
-    if (lineage->count == 0) {
+    const struct lineage *lineage = &server->replication->lineage;
+    const struct lineage_part none = {.position = 0};
+    mutex_lock(&server->replication->mutex);
+    const size_t count = lineage->count;
+    const struct lineage_part current = count > 0 ? lineage->parts[count - 1] : none;
+    const struct lineage_part previous = count > 1 ? lineage->parts[count - 2] : none;
+    mutex_unlock(&server->replication->mutex);
+    if (count == 0) {
         info_text(info, "master_replid", server->replication_id);
     } else {
-        append_id(info, "master_replid", lineage->parts[lineage->count - 1].history.id);
+        append_id(info, "master_replid", current.history.id);
     }
-    if (lineage->count > 1) {
-        second = &lineage->parts[lineage->count - 2].history;
-        second_offset = (int64_t)lineage->parts[lineage->count - 1].position + 1;
-    }
-    append_id(info, "master_replid2", second->id);
+    append_id(info, "master_replid2", previous.history.id);
     info_signed(info, "master_repl_offset", offset);
-    info_signed(info, "second_repl_offset", second_offset);
-    memory_free(lineage);
+    info_signed(info, "second_repl_offset", count > 1 ? (int64_t)current.position + 1 : -1);
 }
 
 /* The log in the terms of Redis: ids, offset and backlog. */
