@@ -211,6 +211,17 @@ static bool can_hand_over(const struct place *source, const struct store *target
     return source->store == target && target->slot_bytes == NULL;
 }
 
+/* A renamed string keeps its block, but the target's heap has counted that as growth. Takes this
+ * back, because growth makes the server measure the allocator. */
+static void discount_block(struct place *target) {
+    const struct entry *entry = place_entry(target);
+    if (entry_kind_bits(entry) == ENTRY_BLOCK) {
+        struct heap *heap = &target->store->heap;
+        const size_t bytes = block_occupied_bytes(entry_block(entry));
+        heap->grown_bytes -= bytes < heap->grown_bytes ? bytes : heap->grown_bytes;
+    }
+}
+
 /* Puts the value under the new name, and deletes the old one. Returns as carry(). */
 static bool rename_over_slots(struct call *call, struct place *source, struct place *target) {
     const uint32_t access = entry_access(place_entry(source));
@@ -219,6 +230,7 @@ static bool rename_over_slots(struct call *call, struct place *source, struct pl
     if (!carry(call, &(struct carriage){.source = source, .target = target, .kind = kind})) {
         return false;
     }
+    discount_block(target);
     entry_set_access(place_entry(target), access);
     call_emit(call, source,
               &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_RENAME_FROM_ID});

@@ -470,6 +470,19 @@ START_TEST(object_tells_what_redis_tells) {
 }
 END_TEST
 
+START_TEST(a_renamed_large_string_does_not_count_as_growth) {
+    struct call_harness harness;
+    call_harness_open(&harness, families, 1);
+    struct heap *heap = &harness.keyspace->stores[0]->heap;
+    call_harness_line(&harness, "SETRANGE a 1000000 x");
+    ck_assert_uint_gt(heap_take_growth(heap), 1000000);
+    ck_assert_str_eq(call_harness_line(&harness, "RENAME a b"), "+OK\r\n");
+    ck_assert_uint_lt(heap_take_growth(heap), 1000000);
+    ck_assert_str_eq(call_harness_line(&harness, "STRLEN b"), ":1000001\r\n");
+    call_harness_close(&harness);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         del_and_unlink_count_what_was_there_and_tell_of_each,
@@ -487,6 +500,7 @@ int main(void) {
         copy_gives_value_and_expiry_and_needs_replace_for_a_taken_name,
         copies_keep_their_encoding,
         a_large_value_is_copied_by_reference,
+        a_renamed_large_string_does_not_count_as_growth,
         a_large_hash_is_copied_whole,
         move_takes_a_key_to_a_database_where_it_is_not,
         object_tells_what_redis_tells,
