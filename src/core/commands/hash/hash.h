@@ -16,6 +16,7 @@
 #define TARN_COMMANDS_HASH_H
 
 #include "core/commands/command.h"
+#include "core/commands/hash/hash_arguments.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hash/hash_value.h"
 
@@ -60,6 +61,10 @@ struct hash_changes {
     struct effect unrecorded; /* kind 0: there is none */
 };
 
+/* Prefetches the next fields of a large hash together, so that their cache misses overlap. To be
+ * called before each argument `i`. */
+void hash_prefetch_fields(const struct hash_changes *changes,
+                          const struct hash_arguments *arguments, uint32_t i);
 /* Gives a field that is there an expiry, or ENTRY_NO_EXPIRY; one whose time has come is deleted.
  * The field is an argument of the call. */
 void hash_expire(struct hash_changes *changes, struct span field, int64_t expiry_ms);

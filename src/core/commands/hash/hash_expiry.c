@@ -16,10 +16,8 @@ enum {
     DELETED = 2,
 };
 
-/* Prefetches the next fields of a large hash together, so that their cache misses overlap. To be
- * called before each argument `i`. */
-static void prefetch_fields(const struct hash_changes *changes,
-                            const struct hash_arguments *arguments, uint32_t i) {
+void hash_prefetch_fields(const struct hash_changes *changes,
+                          const struct hash_arguments *arguments, uint32_t i) {
     if ((i - arguments->first) % PREFETCHED_FIELDS != 0 || i + 1 == arguments->end) {
         return;
     }
@@ -116,7 +114,7 @@ static void set_expiry(struct call *call, int64_t base_ms, int64_t unit_ms) {
     struct hash_changes changes = {.call = call, .place = &place};
     reply_array(call->reply, arguments.end - arguments.first);
     for (uint32_t i = arguments.first; i < arguments.end; i++) {
-        prefetch_fields(&changes, &arguments, i);
+        hash_prefetch_fields(&changes, &arguments, i);
         reply_integer(call->reply, expire_field(&changes, call->args[i], &arguments));
     }
     hash_changes_end(&changes);
@@ -196,7 +194,7 @@ static void hpersist(struct call *call) {
     for (uint32_t i = arguments.first; i < arguments.end; i++) {
         char scratch[HASH_SCRATCH_BYTES];
         struct timed_value found;
-        prefetch_fields(&changes, &arguments, i);
+        hash_prefetch_fields(&changes, &arguments, i);
         if (!hash_find_at(call, &place, call->args[i], scratch, &found)) {
             reply_integer(call->reply, NO_SUCH_FIELD);
         } else if (found.expiry_ms == ENTRY_NO_EXPIRY) {

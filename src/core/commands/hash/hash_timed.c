@@ -42,6 +42,7 @@ static void hgetex(struct call *call) {
     reply_array(call->reply, arguments.end - arguments.first);
     for (uint32_t i = arguments.first; i < arguments.end; i++) {
         struct timed_value found;
+        hash_prefetch_fields(&changes, &arguments, i);
         if (reply_found(call, &place, call->args[i], &found) && arguments.given != 0 &&
             (arguments.given != HASH_PERSIST || found.expiry_ms != ENTRY_NO_EXPIRY)) {
             hash_expire(&changes, call->args[i], arguments.expiry_ms);

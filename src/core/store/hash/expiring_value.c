@@ -7,6 +7,7 @@
 #include "core/store/entry_pack.h"
 #include "core/store/fields.h"
 #include "core/store/hash/shaped_hash.h"
+#include "core/store/image/cut.h"
 
 #define NO_STAMP 0xff
 /* An element of the sequence: both parts little endian. */
@@ -182,7 +183,8 @@ static bool large_put(struct store *store, struct large_expiring *large, struct 
     return cell == NULL;
 }
 
-/* Sets the expiration time of a field. Returns false if there is no such field. */
+/* Sets the expiration time of a field. Returns false if there is no such field. If one time replaces
+ * another, the field keeps its allocation. */
 static bool large_expire(struct store *store, struct large_expiring *large, struct span name,
                          int64_t expiry_ms) {
     uint64_t hash = fields_hash(store, name);
@@ -190,10 +192,19 @@ static bool large_expire(struct store *store, struct large_expiring *large, stru
     if (cell == NULL) {
         return false;
     }
-    const struct timed_value old = allocation_read(table_cell_element(*cell));
-    if (old.expiry_ms != expiry_ms) {
+    char *allocation = table_cell_element(*cell);
+    const struct timed_value old = allocation_read(allocation);
+    if (old.expiry_ms == expiry_ms) {
+        return true;
+    }
+    if (old.expiry_ms == ENTRY_NO_EXPIRY || expiry_ms == ENTRY_NO_EXPIRY) {
         large_set(store, large, hash, cell, &(struct field){.name = name, .value = old.value},
                   expiry_ms);
+    } else {
+        order_remove(store, large, allocation);
+        cut_before_field_change(store, large->fields, hash);
+        stamp_write(allocation + (old.value.bytes - allocation) - STAMP_BYTES_MAX, expiry_ms);
+        order_add(store, large, allocation, expiry_ms);
     }
     return true;
 }
