@@ -86,16 +86,17 @@ static uint64_t scan_step(struct scan *scan, const struct entry *entry, uint64_t
 
 /* Answers a cursor and COUNT elements or a few more; fewer at the end, or behind many empty
  * buckets. The cursor stands before the elements in the reply. So the way is walked twice, first
- * for its end. */
+ * for its end. A pack needs no first walk, because one step returns all of it. */
 static void scan_reply(struct scan *scan, const struct entry *entry, uint64_t cursor) {
     uint64_t count = (uint64_t)scan->count;
     uint64_t most = scan_buckets_max(count);
-    uint64_t steps = 0;
-    uint64_t end = cursor;
-    do {
+    uint64_t steps = 1;
+    uint64_t end = entry_kind_is_large(entry_kind(entry))
+                       ? scan_step(scan, entry, cursor, scan_count_visit)
+                       : 0;
+    for (; end != 0 && scan->seen < count && steps < most; steps++) {
         end = scan_step(scan, entry, end, scan_count_visit);
-        steps++;
-    } while (end != 0 && scan->seen < count && steps < most);
+    }
     reply_array(scan->reply, 2);
     char text[NUMBER_TEXT_BYTES_MAX];
     reply_bulk(scan->reply, span_of(text, number_format_unsigned(text, end)));
@@ -103,6 +104,7 @@ static void scan_reply(struct scan *scan, const struct entry *entry, uint64_t cu
     for (; steps != 0; steps--) {
         cursor = scan_step(scan, entry, cursor, scan_reply_visit);
     }
+    ASSERT(cursor == end);
     reply_array_at(scan->reply, mark, scan->elements);
 }
 

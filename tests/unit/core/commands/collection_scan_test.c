@@ -1,6 +1,7 @@
 #include "core/commands/collection.h"
 
 #include "base/memory.h"
+#include "base/random.h"
 #include "core/commands/hash/hash.h"
 #include "core/commands/keyspace/generic.h"
 #include "core/commands/keyspace/keyspace_scan.h"
@@ -11,6 +12,7 @@
 #include "tests/unit/core/commands/call_harness.h"
 #include "tests/unit/unit.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -168,6 +170,41 @@ START_TEST(noscores_returns_only_the_members_of_a_sorted_set) {
 }
 END_TEST
 
+/* Expects that ZSCAN shows the score as printf() does with 17 digits. */
+static void expect_long_score(struct call_harness *harness, double score) {
+    char text[TEXT_BYTES];
+    char line[TEXT_BYTES * 2];
+    char expected[TEXT_BYTES * 2];
+    const int length = snprintf(text, sizeof(text), "%.17g", score);
+    snprintf(line, sizeof(line), "ZADD k %s m", text);
+    ck_assert_int_eq(*call_harness_line(harness, line), ':');
+    snprintf(expected, sizeof(expected), "*2\r\n$1\r\n0\r\n*2\r\n$1\r\nm\r\n$%d\r\n%s\r\n", length,
+             text);
+    ck_assert_str_eq(call_harness_line(harness, "ZSCAN k 0 MATCH m"), expected);
+}
+
+START_TEST(zscan_shows_17_digits_of_the_scores_of_a_large_set) {
+    struct call_harness harness;
+    call_harness_open(&harness, families, 1);
+    run(&harness, "ZADD k 0 m%070u", 0); /* A long member makes the set large. */
+    expect_long_score(&harness, 0);
+    expect_long_score(&harness, -INFINITY);
+    for (int exponent = -6; exponent <= 18; exponent++) {
+        const double power = pow(10, exponent);
+        expect_long_score(&harness, nextafter(power, 0));
+        expect_long_score(&harness, power);
+        expect_long_score(&harness, -nextafter(power, INFINITY));
+    }
+    /* Few bits after the point lead to ties between two last digits. */
+    for (int i = 0; i < 5000; i++) {
+        const uint64_t bits = random_below(&harness.random, UINT64_C(1) << (i % 53 + 1));
+        const int exponent = -(int)random_below(&harness.random, 64);
+        expect_long_score(&harness, ldexp((double)(bits | 1), exponent) * (i % 2 == 0 ? 1 : -1));
+    }
+    call_harness_close(&harness);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("collection_scan");
     TCase *tests = tcase_create("all");
@@ -177,6 +214,7 @@ int main(void) {
     tcase_add_loop_test(tests, a_scan_does_not_walk_over_all_empty_buckets_at_once, 0,
                         UNIT_COUNT(subjects));
     tcase_add_loop_test(tests, noscores_returns_only_the_members_of_a_sorted_set, 0, 2);
+    tcase_add_test(tests, zscan_shows_17_digits_of_the_scores_of_a_large_set);
     suite_add_tcase(suite, tests);
     return unit_run(suite);
 }
