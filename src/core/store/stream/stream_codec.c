@@ -289,6 +289,7 @@ struct decoder {
     struct buffer *fields;
     enum rdb_status status;                /* of what is read: the first one that is not DONE */
     void (*next)(struct decoder *decoder); /* NULL: the end */
+    struct stream_id last_id;              /* of the entries so far, or zero */
     uint64_t runs_left;
     uint64_t groups_left;
     uint64_t consumers_left;
@@ -400,14 +401,14 @@ static void read_fields(struct pack *pack, uint64_t count, struct pack *names) {
     }
 }
 
+/* Adds an entry with the fields that were read last. IDs must ascend, and none may be zero. */
 static void load_entry(struct decoder *decoder, struct stream_id id) {
-    struct stream_id last;
-    if (has_failed(decoder) || stream_id_is_zero(id) ||
-        decoder->fields->length > STREAM_ENTRY_BYTES_MAX ||
-        (entries_last(&decoder->stream->entries, &last) && stream_id_compare(id, last) <= 0)) {
+    if (has_failed(decoder) || decoder->fields->length > STREAM_ENTRY_BYTES_MAX ||
+        stream_id_compare(id, decoder->last_id) <= 0) {
         damaged(decoder);
         return;
     }
+    decoder->last_id = id;
     stream_load(decoder->store, decoder->stream, id, buffer_span(decoder->fields));
 }
 

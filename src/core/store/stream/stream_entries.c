@@ -168,9 +168,11 @@ void entries_append(struct runs *runs, struct sequence_context *context,
         append_new_run(runs, context, id, fields);
         return;
     }
-    struct run_reference last;
-    runs_change(runs, context, runs->full.count, &last);
-    struct run *run = last.run;
+    if (UNLIKELY(runs->last.run->references != 1)) {
+        struct run_reference copy;
+        runs_change(runs, context, runs->full.count, &copy);
+    }
+    struct run *run = runs->last.run;
     if (run->capacity < run->used + more_bytes) {
         size_t wanted = run->used + more_bytes + run->used / SLACK_PARTS + SLACK_BYTES_MIN;
         size_t largest = run->used + more_bytes > limits->bytes ? wanted : limits->bytes;
@@ -187,9 +189,8 @@ void entries_append(struct runs *runs, struct sequence_context *context,
     }
     run->used = (uint32_t)(at - run->bytes);
     run->mark = id;
-    last.run = run;
-    last.count++;
-    runs->last = last;
+    runs->last.run = run;
+    runs->last.count++;
     runs->count++;
 }
 

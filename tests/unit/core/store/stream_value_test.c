@@ -672,11 +672,49 @@ START_TEST(payload_does_not_grow_without_bounds) {
 }
 END_TEST
 
+/* Decodes a stream whose two packs have one entry each, with these milliseconds as their IDs. */
+static enum value_decode_status decode_two_entries(struct store *store, const char *const ms[2]) {
+    static const char base[16] = {0};
+    static const uint64_t numbers[] = {2, 9, 0, 1, 0, 0, 0, 2, 0};
+    struct buffer payload = BUFFER_EMPTY;
+    struct value_content content = VALUE_CONTENT_EMPTY;
+    buffer_append_byte(&payload, RDB_TYPE_STREAM_7_0);
+    rdb_length_append(&payload, 2);
+    for (size_t i = 0; i < 2; i++) {
+        const char *const words[] = {"1", "0", "1", "name", "0", "2", ms[i], "0", "value", "4"};
+        struct buffer pack = BUFFER_EMPTY;
+        buffer_append_span(&pack, (struct span)LISTPACK_EMPTY_SPAN);
+        pack_words(&pack, words, UNIT_COUNT(words));
+        rdb_string_append(&payload, span_of(base, sizeof(base)), false);
+        rdb_string_append(&payload, buffer_span(&pack), false);
+        buffer_free(&pack);
+    }
+    for (size_t i = 0; i < UNIT_COUNT(numbers); i++) {
+        rdb_length_append(&payload, numbers[i]);
+    }
+    const enum value_decode_status status = value_decode(store, buffer_span(&payload), &content);
+    value_content_free(store, &content);
+    buffer_free(&payload);
+    return status;
+}
+
+START_TEST(payload_needs_ids_that_ascend_from_above_zero) {
+    static const char *const damaged[][2] = {{"0", "1"}, {"2", "2"}, {"2", "1"}};
+    struct store_fixture fixture;
+    store_fixture_open(&fixture);
+    ck_assert_int_eq(decode_two_entries(fixture.store, (const char *[]){"1", "2"}), VALUE_DECODED);
+    for (size_t i = 0; i < UNIT_COUNT(damaged); i++) {
+        ck_assert_int_eq(decode_two_entries(fixture.store, damaged[i]), VALUE_DAMAGED);
+    }
+    store_fixture_close(&fixture);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         stream_is_an_array_whatever_changes,         stream_packs_entries_and_what_is_pending,
         payload_does_not_grow_without_bounds,        many_groups_are_freed_in_steps,
-        snapshot_shares_consumers_and_outlives_them,
+        snapshot_shares_consumers_and_outlives_them, payload_needs_ids_that_ascend_from_above_zero,
     };
     return unit_run(unit_suite("stream value", tests, UNIT_COUNT(tests)));
 }
