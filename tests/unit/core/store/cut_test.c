@@ -541,6 +541,41 @@ START_TEST(hash_whose_fields_expire_since_it_is_cut_leaves_no_memory_behind) {
 }
 END_TEST
 
+/* Gives all fields of the long hash this expiration time. */
+static void expire_long_hash(struct fixture *fixture, int64_t expiry_ms) {
+    struct place place = place_of(fixture, span_of_string("{1}:long"));
+    place.database = 0;
+    place_find(&place);
+    for (uint32_t i = 0; i < LONG_FIELDS; i++) {
+        char name[TEXT_BYTES];
+        const int length = snprintf(name, sizeof(name), "field%u", i);
+        const struct effect effect = {.kind = EFFECT_FIELD_EXPIRE_AT,
+                                      .field = span_of(name, (size_t)length),
+                                      .expiry_ms = expiry_ms};
+        ck_assert_int_eq(effect_apply(&place, &effect), 1);
+    }
+}
+
+START_TEST(snapshot_keeps_the_expiration_times_that_fields_had_when_it_began) {
+    struct fixture *fixture = fixture_open(1);
+    for (uint32_t i = 0; i < LONG_FIELDS; i++) {
+        apply_to_field(fixture, EFFECT_HASH_PUT, i);
+    }
+    expire_long_hash(fixture, 1000);
+    struct cut *cut = cut_of(fixture);
+    while (fixture->source->open_cut == NULL) {
+        ck_assert(!cut_step(cut, &(struct cut_work){0}));
+    }
+    expire_long_hash(fixture, 2000);
+    while (!cut_step(cut, &(struct cut_work){0})) {
+    }
+    cut_free(cut);
+    const uint16_t slot = slot_of_key(span_of_string("{1}:long"));
+    ck_assert_uint_eq(digest_slot(fixture->target, slot, SEED), fixture->begun_digests[slot]);
+    fixture_close(fixture);
+}
+END_TEST
+
 /* ---- one slot ---- */
 
 #define GIVEN_HASHES 40
@@ -1028,6 +1063,7 @@ int main(void) {
         empty_bucket_of_a_large_hash_is_no_record,
         bucket_of_large_fields_is_split_over_chunks,
         hash_whose_fields_expire_since_it_is_cut_leaves_no_memory_behind,
+        snapshot_keeps_the_expiration_times_that_fields_had_when_it_began,
         slot_whose_table_shrinks_meanwhile_is_whole,
         slot_whose_table_moves_meanwhile_is_whole,
         hash_that_goes_to_another_slot_is_in_the_image_of_its_first,
