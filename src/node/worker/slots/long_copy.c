@@ -96,13 +96,17 @@ void long_copy_pause(struct worker *worker, struct request_list *list, struct co
     list->copy->ran_us += duration_us;
 }
 
-/* The clone and the payload are about to count as ordinary memory. Other workers must first see that
- * the payload belongs to this worker's batch, and that the replaced values can be freed. Otherwise
- * they would evict keys to make room for both. */
-static void publish_result(struct worker *worker) {
-    worker_publish_batch(worker);
-    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
-        removal_note_keys(worker->node->workers[locks_first(left)]);
+/* Ends the clone, which then counts toward maxmemory. Other workers must first see that it, or the
+ * value that it has replaced, is garbage. Otherwise they would evict keys to make room for it. */
+static void end_clone(struct worker *worker, struct copying *copying) {
+    const size_t exempt_bytes = copying->clone_bytes == NULL ? 0 : copying->clone.size_bytes;
+    copying->clone_bytes = NULL;
+    copying_end_clone(copying);
+    if (exempt_bytes != 0) {
+        for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
+            removal_note_keys(worker->node->workers[locks_first(left)]);
+        }
+        atomic_fetch_sub(&worker->node->counters.copy_clone_bytes, exempt_bytes);
     }
 }
 
@@ -114,8 +118,9 @@ int64_t long_copy_end(struct worker *worker, struct request_list *list, struct c
     if (copy == NULL && copying->may_pause && copying->clone.is_complete) {
         store_bury_step(copying->clone.store, copying->clone.elements);
     }
-    publish_result(worker);
-    copying_end(copying);
+    worker_publish_batch(worker); /* It now has the payload, which must not count either. */
+    copying_end_source(copying);
+    end_clone(worker, copying);
     if (copy == NULL) {
         return 0;
     }
@@ -145,8 +150,7 @@ static void drop_source(struct worker *worker, struct post *post) {
 /* Releases the clone, which belongs to the target's store. */
 static void drop_clone(struct worker *worker, struct post *post) {
     struct long_copy *copy = LIST_ENTRY(post, struct long_copy, posts[TARGET]);
-    (void)worker;
-    copying_end_clone(&copy->copying);
+    end_clone(worker, &copy->copying);
     end_post(copy);
 }
 
