@@ -209,9 +209,6 @@ static bool ends_with_cause(const struct buffer *report, int error) {
 static bool look(struct saving *saving, enum saving_job job, struct saving_outcome *outcome,
                  struct buffer *report) {
     saving->job = job;
-    mutex_lock(&saving->mutex);
-    saving->has_all_keys = false;
-    mutex_unlock(&saving->mutex);
     saving_files_check(saving);
     saving_reserve_lend(saving);
     if (job == SAVING_SNAPSHOT) {
@@ -746,7 +743,7 @@ void saving_status_read(struct saving *saving, uint64_t changes, struct saving_s
         .undo = saving->undo.figures,
         .has_log = state->log != NULL && state->log_gates,
     };
-    if (saving->has_all_keys &&
+    if (saving->captured_job == saving->step.begun &&
         (saving->step.running != SAVING_JOBS || saving->step.unfinished != 0)) {
         status->keys_done = status->keys_total;
     }

@@ -154,8 +154,8 @@ struct saving {
     uint64_t early_buckets;
     uint64_t writes_held;
     uint64_t keys_total;
-    bool has_all_keys; /* the latest job has captured its keys, and only finishes its files */
-    bool has_advised;  /* the server's log has named cheaper save rules */
+    uint64_t captured_job; /* the number of the last job that has captured all its keys */
+    bool has_advised;      /* the server's log has named cheaper save rules */
     struct saving_disk disk;
     struct saving_backup backup;
     struct saving_clock clock;

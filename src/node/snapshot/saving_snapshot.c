@@ -74,7 +74,7 @@ static void begin_image(void *context) {
 /* Under a stop: keeps the statistics of the cut, and ends it. */
 static void end_image(void *context) {
     struct saving *saving = context;
-    saving->has_all_keys = true;
+    saving->captured_job = saving->step.begun;
     saving->early_buckets = atomic_load(&saving->cutting->early_buckets);
     saving->writes_held = atomic_load(&saving->cutting->writes_held);
     cutting_end(saving->cutting);
