@@ -116,9 +116,9 @@ static inline bool seek_literal(struct span pattern, struct span text, struct gl
     return found != NULL;
 }
 
-/* Finds the place in the text for the elements between a new star and the next one, so that they
- * need no retries: literals at their first occurrence, and the pattern's last elements at the end.
- * Leaves other elements to the caller. Takes linear time. Returns false if there is no place. */
+/* Positions the section of the pattern that follows a star, in linear time. The last section goes
+ * at the end of the text, and a section of literals goes at its first occurrence. Other sections are
+ * left to the caller. Returns false if the section fits nowhere. */
 static bool seek_section(struct span pattern, struct span text, struct glob_progress *at) {
     const size_t rest = text.length - at->position;
     size_t end = at->place;

@@ -45,7 +45,7 @@ enum activity {
     ACTIVE_COLD = 1 << 12,    /* some values are compressed or on disk */
 };
 
-/* A full cache sets these bits most of the time, so the shortcut climbs their rows instead of ending. */
+/* A full cache sets these bits often, so the shortcut climbs their rows instead of ending. */
 #define ACTIVE_IN_SHORTCUT ((unsigned)(ACTIVE_MEMORY | ACTIVE_COLD))
 
 #define ADMISSION_OUT_OF_MEMORY "OOM command not allowed when used memory > 'maxmemory'."
@@ -110,7 +110,8 @@ static inline bool admission_meets_pins(const struct node *node,
 }
 
 /* Whether the request or the node is in one of the conditions that `bits` (enum activity) selects.
- * With constant `bits`, the compiler removes the tests of all other conditions. */
+ * With constant `bits`, the compiler removes the tests of all other conditions. The test of
+ * ACTIVE_MEMORY also publishes the sizes of the worker's stores. */
 __attribute__((always_inline)) static inline bool
 admission_is_active(unsigned bits, const struct worker *worker, const struct connection *connection,
                     const struct request *request, const struct route *route) {

@@ -7,8 +7,8 @@
 #include "node/worker/slots/removal.h"
 #include "node/worker/state/connection_state.h"
 
-/* Waits for the condition variable, and for as long as another worker has taken over: that one may
- * touch all that is this worker's. With the mutex. */
+/* Waits for the condition variable, and then until no takeover is in progress, because the taker
+ * may use all of this worker's state. The caller holds the mutex. */
 static void rest(struct stop *stop, const struct worker *worker, pthread_cond_t *condition) {
     ASSERT_HELD(&stop->mutex);
     stop->resting_workers |= worker_bit(worker);
