@@ -468,6 +468,10 @@ START_TEST(a_cluster_node_evicts_only_while_it_owns_slots) {
 END_TEST
 
 START_TEST(a_full_node_without_slots_or_keys_refuses_functions) {
+    if (server_is_sanitized()) {
+        unit_skip("only jemalloc counts the memory of a node without keys");
+        return;
+    }
     struct server node = node_start("--maxmemory 1");
     redisContext *client = server_connect(&node);
     redisReply *reply = redisCommand(client, "FUNCTION LOAD %s",
