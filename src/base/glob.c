@@ -117,8 +117,8 @@ static inline bool seek_literal(struct span pattern, struct span text, struct gl
 }
 
 /* Positions the section of the pattern that follows a star, in linear time. The last section goes
- * at the end of the text, and a section of literals goes at its first occurrence. Other sections are
- * left to the caller. Returns false if the section fits nowhere. */
+ * at the end of the text, and a section of literals goes at its first occurrence. Other sections
+ * are left to the caller. Returns false if the section fits nowhere. */
 static bool seek_section(struct span pattern, struct span text, struct glob_progress *at) {
     const size_t rest = text.length - at->position;
     size_t end = at->place;

@@ -183,8 +183,8 @@ static bool large_put(struct store *store, struct large_expiring *large, struct 
     return cell == NULL;
 }
 
-/* Sets the expiration time of a field. Returns false if there is no such field. If one time replaces
- * another, the field keeps its allocation. */
+/* Sets the expiration time of a field. Returns false if there is no such field. If one time
+ * replaces another, the field keeps its allocation. */
 static bool large_expire(struct store *store, struct large_expiring *large, struct span name,
                          int64_t expiry_ms) {
     uint64_t hash = fields_hash(store, name);

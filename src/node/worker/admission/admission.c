@@ -1060,7 +1060,7 @@ static bool has_effects(const struct worker *worker, const struct connection *co
              (transaction_needs(worker, connection).access & ACCESS_EFFECTS) != 0));
 }
 
-/* Climbs rows that can only hold the connection's next request. Returns whether one of them does. */
+/* Climbs rows that can only hold the connection's next request. Returns whether one does. */
 __attribute__((always_inline)) static inline bool is_held(enum context context,
                                                           struct worker *worker,
                                                           struct connection *connection,

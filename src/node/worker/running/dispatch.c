@@ -248,7 +248,7 @@ static void reuse_script_key(struct call *call, const struct connection *connect
 }
 
 /* Notes what the reply waits for after a data command. `known` is its request, or NULL. With a
- * quorum, a command of EXEC with one key waits only for its slot, as the same command does alone. */
+ * quorum, a command of EXEC with one key waits only for its slot, as it would outside EXEC. */
 __attribute__((always_inline)) static inline void gate_run(const struct worker *worker,
                                                            struct connection *connection,
                                                            const struct queued_command *command,

@@ -426,7 +426,7 @@ static void reply_stage(struct worker *worker) {
     }
 }
 
-/* Does the worker's housekeeping, and completes what that and the store's housekeeping have left. */
+/* Does the worker's housekeeping, and completes the work that it and the store's have left. */
 static void housekeeping_stage(struct worker *worker) {
     housekeeping_tick(worker);
     if (UNLIKELY(!list_is_empty(&worker->closing))) {
