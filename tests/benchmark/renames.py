@@ -7,7 +7,8 @@ import socket
 import statistics
 import tempfile
 import time
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 
 from neighbors import wait_until
 from peers import Bench
@@ -28,15 +29,16 @@ TAIL_SECONDS = 0.3  # the WAL is still being written after the reply
 SETTLE_SECONDS = 0.5
 
 
-def start(stack: ExitStack, bench: Bench) -> Server:
-    """Starts a server with the default settings, except that it saves no snapshot on its own."""
+@contextmanager
+def running(bench: Bench) -> Iterator[Server]:
+    """Yields a server with the default settings, except that it saves no snapshot on its own."""
     port = free_port()
-    directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="tarn-benchmark-"))
-    server = stack.enter_context(Server([bench.tarn, "--port", str(port), "--bind", "127.0.0.1", "--dir", directory,
-                                         "--save", "", "--auto-aof-rewrite-percentage", "0"], port, ALL_CORES))
-    stack.callback(server.process.kill)
-    server.wait_until_loaded()
-    return server
+    command = [bench.tarn, "--port", str(port), "--bind", "127.0.0.1", "--save", "", "--auto-aof-rewrite-percentage", "0"]
+    with tempfile.TemporaryDirectory(prefix="tarn-benchmark-") as directory, \
+            Server([*command, "--dir", directory], port, ALL_CORES) as server:
+        server.wait_until_loaded()
+        yield server
+        server.process.kill()
 
 
 def longest_waits(server: Server, command: str) -> dict[str, float]:
@@ -69,9 +71,9 @@ def longest_waits(server: Server, command: str) -> dict[str, float]:
 def measure(bench: Bench, setting: str, kind: str) -> None:
     """Prints the medians of the rounds, for RENAME and for COPY."""
     with ExitStack() as stack:
-        server = start(stack, bench)
+        server = stack.enter_context(running(bench))
         if setting == "quorum":
-            replica = start(stack, bench)
+            replica = stack.enter_context(running(bench))
             replica.ask("REPLICAOF", "127.0.0.1", str(server.port))
             wait_until(lambda: "master_link_status:up" in replica.ask("INFO", "replication"), "the replica")
         elements = bench.keys or ELEMENTS
