@@ -58,7 +58,10 @@ static void *read_main(void *context) {
     return NULL;
 }
 
+/* Sends the first request itself. Otherwise the state could still be "paced" because of earlier
+ * writes, and end before the new thread has connected. */
 static void begin_requests(struct confined *node) {
+    freeReplyObject(redisCommand(node->client, node->request));
     atomic_store(&node->is_reading, true);
     ck_assert_int_eq(pthread_create(&node->reader, NULL, read_main, node), 0);
     expect_state(node, "paced");
