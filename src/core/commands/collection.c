@@ -28,8 +28,9 @@ static void reply_score(struct span name, struct span value, void *reply) {
     reply_double(reply, score_read(value));
 }
 
-/* Writes a positive score between the bounds above exactly as "%.17g" does, and returns its length.
- * The score is scaled / 2^shift / unit at all times, so the only rounding is the final one. */
+/* Formats a score from PLAIN_SCORE_MIN to below PLAIN_SCORE_MAX as "%.17g" would, but faster.
+ * Returns the length. The mantissa is multiplied by ten in exact integer arithmetic until the score
+ * has 17 digits, and is rounded only once. */
 static size_t format_plain_score(char *place, double score) {
     int exponent;
     unsigned __int128 scaled = (uint64_t)(frexp(score, &exponent) * 0x1p53);

@@ -10,7 +10,8 @@
 /* Without a stall, the limit grows by this part of itself. A limit that grows slowly exceeds a
  * hidden quota only slightly, so the next stall is short. */
 #define GROWTH_PERCENT_PER_SECOND 30
-/* The floor is the higher of these fractions: of the first core, and of the whole capacity. */
+/* Background work always gets 1/8 of a core (of the quota, if that is less), or 1/16 of all the
+ * CPU time that the process may use, whichever is more. */
 #define FLOOR_CORE_PARTS 8
 #define FLOOR_CAPACITY_PARTS 16
 

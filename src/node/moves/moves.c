@@ -243,8 +243,8 @@ bool moves_step(struct moves *moves) {
     }
     const int64_t now_ms = moves->replicator->now_ms;
     moves->has_more = false;
-    /* The workers' lanes rest while they wait for the CPU budget, and only this thread wakes
-     * them. */
+    /* Wake the workers more often while the migration is paced. A worker that pauses for the CPU
+     * budget has no timer, and continues only when this thread wakes it. */
     const bool is_paced = moves->sides_count > 0 && pacer_applies(moves->node->pacer);
     if (is_paced) {
         replicator_poll_pacer(moves->replicator);

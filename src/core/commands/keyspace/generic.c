@@ -211,8 +211,8 @@ static bool can_hand_over(const struct place *source, const struct store *target
     return source->store == target && target->slot_bytes == NULL;
 }
 
-/* A renamed string keeps its block, but the target's heap has counted that as growth. Takes this
- * back, because growth makes the server measure the allocator. */
+/* Subtracts a renamed string's block from the growth of the target's heap. RENAME allocates no new
+ * block, and reported growth would make the server read the allocator's statistics needlessly. */
 static void discount_block(struct place *target) {
     const struct entry *entry = place_entry(target);
     if (entry_kind_bits(entry) == ENTRY_BLOCK) {

@@ -361,8 +361,9 @@ static bool add(struct store *store, struct table_cell *cell, struct span name, 
     return true;
 }
 
-/* Copies a run of entries as it is, so XTRIM with "~" treats the source and the clone alike. Groups
- * and producers are copied element by element. */
+/* Copies the next piece of a stream for COPY or RENAME. A run of entries is copied as one block,
+ * which keeps the boundaries at which XTRIM with "~" trims. Groups and producers are copied element
+ * by element. */
 static void clone_piece(struct cloning *cloning, const struct entry *entry) {
     const struct stream_value *source = stream_of(entry);
     if (cloning->position >= runs_length(&source->entries)) {

@@ -247,8 +247,9 @@ static void reuse_script_key(struct call *call, const struct connection *connect
     }
 }
 
-/* Notes what the reply waits for after a data command. `known` is its request, or NULL. With a
- * quorum, a command of EXEC with one key waits only for its slot, as it would outside EXEC. */
+/* Records which earlier writes must be durable before this data command's reply may be sent.
+ * `known` is its request, or NULL. With a write quorum, a command of EXEC with one key waits only
+ * for the writes to its slot, as it would outside EXEC. */
 __attribute__((always_inline)) static inline void gate_run(const struct worker *worker,
                                                            struct connection *connection,
                                                            const struct queued_command *command,
@@ -266,8 +267,8 @@ __attribute__((always_inline)) static inline void gate_run(const struct worker *
     }
 }
 
-/* Calls finish() for a data command, and counts the command for its slot. `reply_before` is the
- * result of reply_bytes() before the run. */
+/* Ends a data command, and adds it to the statistics of its slot. `reply_before` is the result of
+ * reply_bytes() before the run. */
 __attribute__((always_inline)) static inline void
 finish_data(struct worker *worker, struct connection *connection,
             const struct queued_command *command, const struct request *known,

@@ -118,7 +118,8 @@ int64_t long_copy_end(struct worker *worker, struct request_list *list, struct c
     if (copy == NULL && copying->may_pause && copying->clone.is_complete) {
         store_bury_step(copying->clone.store, copying->clone.elements);
     }
-    worker_publish_batch(worker); /* It now has the payload, which must not count either. */
+    /* Publish the batch first, so that the payload in it stays exempt from maxmemory. */
+    worker_publish_batch(worker);
     copying_end_source(copying);
     end_clone(worker, copying);
     if (copy == NULL) {

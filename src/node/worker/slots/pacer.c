@@ -216,8 +216,8 @@ static void end_thread_slice(struct pacer_account *account, int64_t now_us) {
         const int64_t earliest_us = clock_monotonic_us() + PROBE_US;
         const int64_t until_us = resume_us > earliest_us ? resume_us : earliest_us;
         sleep_until(account->pacer, until_us);
-        /* On a crowded machine each sleep is long, so probes would push the work below the
-         * floor. */
+        /* After a late wake-up, skip the probing sleeps for a while. On a busy machine each one
+         * takes milliseconds, and the work would get less than its minimum share of CPU time. */
         const int64_t woke_us = clock_monotonic_us();
         if (woke_us - until_us > STALL_US) {
             account->resume_us = woke_us + PROBE_REST_US;

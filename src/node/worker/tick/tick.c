@@ -426,7 +426,8 @@ static void reply_stage(struct worker *worker) {
     }
 }
 
-/* Does the worker's housekeeping, and completes the work that it and the store's have left. */
+/* Runs the worker's periodic tasks. Then appends the log records, and sends the invalidations, that
+ * background work has produced in this tick. */
 static void housekeeping_stage(struct worker *worker) {
     housekeeping_tick(worker);
     if (UNLIKELY(!list_is_empty(&worker->closing))) {
