@@ -1,7 +1,7 @@
 # Each folder at the top of src/ is one library. A layer lists its files in its sources.am, and each test
 # program is one line in a tests.am. Paths are relative to this file, everywhere.
 
-AM_CFLAGS = $(TARN_CFLAGS) $(JEMALLOC_CFLAGS) $(LZ4_CFLAGS) $(PCRE2_CFLAGS) $(CRYPTO_CFLAGS) $(LUA_CFLAGS) $(CHECK_CFLAGS) $(HIREDIS_CFLAGS)
+AM_CFLAGS = $(TARN_CFLAGS) $(JEMALLOC_CFLAGS) $(LZ4_CFLAGS) $(PCRE2_CFLAGS) $(UTF8PROC_CFLAGS) $(CRYPTO_CFLAGS) $(LUA_CFLAGS) $(CHECK_CFLAGS) $(HIREDIS_CFLAGS)
 AM_CPPFLAGS = -I$(top_srcdir)/src -I$(top_srcdir)
 AM_LDFLAGS = -Wl,--as-needed
 
@@ -17,7 +17,7 @@ libbase_a_SOURCES =
 libcore_a_SOURCES =
 libtools_a_SOURCES =
 libnode_a_SOURCES =
-SYSTEM_LIBS = $(EV_LIBS) $(JEMALLOC_LIBS) $(LZ4_LIBS) $(PCRE2_LIBS) $(CRYPTO_LIBS) $(LUA_LAYOUT) $(LUA_LIBS) -lm
+SYSTEM_LIBS = $(EV_LIBS) $(JEMALLOC_LIBS) $(LZ4_LIBS) $(PCRE2_LIBS) $(UTF8PROC_LIBS) $(STEMMER_LIBS) $(CRYPTO_LIBS) $(LUA_LAYOUT) $(LUA_LIBS) -lm
 
 include src/base/sources.am
 include src/base/structures/sources.am
@@ -29,6 +29,13 @@ include src/core/oplog/sources.am
 include src/core/transactions/sources.am
 include src/core/commands/sources.am
 include src/core/access/sources.am
+include src/core/search/syntax/sources.am
+include src/core/search/document/sources.am
+include src/core/search/vectors/sources.am
+include src/core/search/index/sources.am
+include src/core/search/aggregate/sources.am
+include src/core/search/run/sources.am
+include src/core/search/commands/sources.am
 include src/core/snapshot/sources.am
 include src/core/execute/sources.am
 include src/core/replication/sources.am

@@ -86,6 +86,10 @@ PKG_CHECK_MODULES([LZ4], [liblz4])
 PKG_CHECK_MODULES([CRYPTO], [libssl >= 3.0 libcrypto >= 3.0])
 PKG_CHECK_MODULES([LUA], [lua5.1])
 PKG_CHECK_MODULES([PCRE2], [libpcre2-8])
+PKG_CHECK_MODULES([UTF8PROC], [libutf8proc])
+AC_CHECK_LIB([stemmer], [sb_stemmer_new], [STEMMER_LIBS=-lstemmer],
+    [AC_MSG_ERROR([libstemmer is missing: run deps/install])])
+AC_SUBST([STEMMER_LIBS])
 
 dnl Lua 5.1 takes long for thousands of long strings that are nearly alike. string_table.c mends this
 dnl if the library is there as an archive, and its memory is as expected. Only a run shows that. A

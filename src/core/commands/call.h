@@ -26,6 +26,7 @@ struct copying;
 struct long_read;
 struct read_limits;
 struct restoring;
+struct search_host;
 
 /* Changes of whole databases. A group with several is noted under the highest one. */
 enum databases_change {
@@ -82,6 +83,8 @@ struct call_environment {
      * takes that read: long_read/long_read.h. */
     const struct read_limits *read_limits;
     struct long_read *long_read;
+    /* Set while a command with RULE_SEARCHES runs: core/search/run/search_host.h. */
+    struct search_host *search_host;
 };
 
 /* State of a command that asks worker by worker (COMMAND_GATHERS): it runs once on each, in the

@@ -73,6 +73,7 @@ enum command_rule {
     RULE_COPIES_STRINGS = 1 << 24,  /* GET: only call_reply_string() reads its values */
     RULE_SKIPS_WAL = 1 << 25,       /* INFO: does not wait for the writes of other clients */
     RULE_COPIES_VALUE = 1 << 26,    /* RENAME: a large value takes several runs: copying.h */
+    RULE_SEARCHES = 1 << 27,        /* FT.SEARCH: uses keys that no argument names, in steps */
 };
 
 /* ACL categories beyond those that follow from flags and group. */
@@ -100,6 +101,7 @@ enum command_category {
     CATEGORY_SCRIPTING = 1 << 20,
     CATEGORY_JSON = 1 << 21,
     CATEGORY_BLOOM = 1 << 22,
+    CATEGORY_SEARCH = 1 << 23,
 };
 
 enum key_flag {

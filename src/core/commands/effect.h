@@ -77,6 +77,8 @@
  *   55      json_insert      key location pack   index     -
  *   56      json_merge       key location pack   -         -
  *   57      json_remove      key location -      how many  -
+ *   58      index_change     -   name     bytes  database  -       node scope:
+ *                                                                  core/store/index_catalog.h
  */
 #ifndef TARN_COMMANDS_EFFECT_H
 #define TARN_COMMANDS_EFFECT_H
@@ -144,6 +146,7 @@ enum effect_kind {
     EFFECT_JSON_INSERT = 55,
     EFFECT_JSON_MERGE = 56,
     EFFECT_JSON_REMOVE = 57,
+    EFFECT_INDEX_CHANGE = 58,
     EFFECT_KINDS,
 };
 

@@ -26,6 +26,7 @@
  *                 bytes in a replica's report; snapshots for slot migrations
  *   13     0.5.0  stand-ins: their flags in the listings, and the change that releases one; a
  *                 replica's report of its disk space
+ *   14     0.5.0  definitions of search indexes, as effects and in images; searches over shards
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new
@@ -50,8 +51,9 @@ enum {
     FEATURES_SITES = 11,
     FEATURES_AGING = 12,
     FEATURES_REPAIRS = 13,
+    FEATURES_SEARCH = 14,
     FEATURES_DATA = FEATURES_DOCUMENTS, /* the highest level in the row of a command or type */
-    FEATURES_KNOWN = FEATURES_REPAIRS,  /* by this version */
+    FEATURES_KNOWN = FEATURES_SEARCH,   /* by this version */
 };
 
 #endif

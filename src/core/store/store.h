@@ -153,6 +153,8 @@ struct store {
     struct pins *pins;    /* keyspace.pins */
     struct cold_store *cold;         /* NULL: all values stay in memory. cold/cold.h */
     struct compression *compression; /* NULL until it is first enabled: compression/compression.h */
+    struct store_indexes *indexes;   /* NULL without a search index: store_indexes.h */
+    struct index_catalog *catalog;   /* the definitions of search indexes: index_catalog.h */
     struct records records;
     struct records incoming_records; /* of images, until these take the place of their slots */
     /* For usage/large_values.h. */

@@ -1,0 +1,62 @@
+/* Pipeline: the steps of FT.AGGREGATE after the query. It reads no store.
+ *
+ *   pipeline_new(); pipeline_parse_step() for each step; pipeline_end_parsing();
+ *   on each shard:  pipeline_add() for each match; pipeline_write_part() until it returns true
+ *   on the entry node: pipeline_add_part() for each shard
+ *   then pipeline_finish() until it returns true; pipeline_reply()
+ *
+ * A single node calls pipeline_finish() directly after pipeline_add(). The result does not depend
+ * on the order of the matches, or on how they are divided among shards.
+ */
+#ifndef TARN_SEARCH_PIPELINE_H
+#define TARN_SEARCH_PIPELINE_H
+
+#include "base/protocol/reply.h"
+#include "core/search/syntax/index_definition.h"
+
+struct pipeline;
+
+enum property_type { PROPERTY_NULL, PROPERTY_NUMBER, PROPERTY_TEXT };
+
+struct property {
+    enum property_type type;
+    double number;
+    struct span text;
+};
+
+/* A value that the pipeline needs from each match. */
+struct pipeline_input {
+    /* Without "@": a field's name, a distance's alias, "__key", a hash field or a JSON path. */
+    struct span source;
+    bool is_all; /* LOAD *: the value is the text that pipeline_pack_field() makes of all fields */
+};
+
+enum pipeline_parsing { PIPELINE_PARSED, PIPELINE_NO_STEP, PIPELINE_INVALID };
+
+struct pipeline *pipeline_new(void);
+void pipeline_free(struct pipeline *pipeline);
+
+/* Parses the step that begins at args[*at], if there is one, and advances *at. The pipeline copies
+ * what it keeps. PIPELINE_INVALID appends the text of an error reply. */
+enum pipeline_parsing pipeline_parse_step(struct pipeline *pipeline, const struct span *args,
+                                          uint32_t args_count, uint32_t *at, struct buffer *error);
+/* Resolves the names in the steps. `distance_alias` may be empty. Returns false after an error. */
+bool pipeline_end_parsing(struct pipeline *pipeline, const struct index_definition *definition,
+                          struct span distance_alias, struct buffer *error);
+const struct pipeline_input *pipeline_inputs(const struct pipeline *pipeline, size_t *count);
+
+void pipeline_pack_field(struct buffer *all, struct span name, struct span value);
+/* Adds a match, with one value for each input. A NUMERIC field and a distance are numbers. */
+void pipeline_add(struct pipeline *pipeline, struct span key, const struct property *values);
+/* Returns the memory that the pipeline's rows take. */
+size_t pipeline_bytes(const struct pipeline *pipeline);
+
+/* Functions with `work_left` count work as in core/search/index/search_index.h, and return true
+ * when they are done. */
+bool pipeline_write_part(struct pipeline *pipeline, struct buffer *part, int64_t *work_left);
+/* Returns false if the part is invalid. */
+bool pipeline_add_part(struct pipeline *pipeline, struct span part);
+bool pipeline_finish(struct pipeline *pipeline, int64_t *work_left);
+void pipeline_reply(const struct pipeline *pipeline, struct reply *reply);
+
+#endif

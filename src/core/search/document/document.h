@@ -1,0 +1,52 @@
+/* Document: reads a hash or a JSON value for indexing and for results. Reading neither counts as an
+ * access nor warms a value, and omits hash fields that have expired.
+ *
+ * Lifecycle: document_new(); any number of document_open() and document_close(); document_free().
+ * The store must not change while a document is open. Thread: the store's.
+ */
+#ifndef TARN_SEARCH_DOCUMENT_H
+#define TARN_SEARCH_DOCUMENT_H
+
+#include "core/search/syntax/index_definition.h"
+#include "core/store/store.h"
+
+struct document;
+
+/* The values of one field. Only the array for the field's type is set. */
+struct field_values {
+    size_t count;             /* 0: the document lacks the field */
+    const struct span *texts; /* TAG and TEXT */
+    const double *numbers;
+    const float *vectors; /* count times the field's dimensions */
+};
+
+struct document *document_new(void);
+void document_free(struct document *document);
+
+/* Whether the entry has the definition's type. A cold value is not read. */
+bool document_has_type(const struct index_definition *definition, const struct entry *entry);
+/* Opens a hash or a JSON value as it is at `now_ms`. A value on disk is read at once. Returns false
+ * if the key has expired, or all of its fields have. */
+bool document_open(struct document *document, struct store *store, const struct entry *entry,
+                   int64_t now_ms);
+void document_close(struct document *document);
+
+/* Reads a field. The values are valid until the next call. Returns false if a value does not suit
+ * the field's type, which keeps the whole document out of the index. */
+bool document_read(struct document *document, const struct index_field *field,
+                   struct field_values *values);
+/* Returns the earliest time at which the expiration of a hash field changes what the index has for
+ * this document, or ENTRY_NO_EXPIRY. The key's own expiration time is not included. */
+int64_t document_fields_due_ms(struct document *document,
+                               const struct index_definition *definition);
+
+/* Appends a hash field, or the first match of `path` in a JSON value, as results show it. With
+ * `shows_all_matches`, appends a JSON array of all matches. Returns false if there is none. */
+bool document_show(struct document *document, struct span identifier, const struct json_path *path,
+                   bool shows_all_matches, struct buffer *text);
+/* Visits all fields of a hash. A JSON value is one field with the name "$". */
+void document_visit(struct document *document, bool shows_all_matches,
+                    void (*visit)(void *context, struct span name, struct span value),
+                    void *context);
+
+#endif

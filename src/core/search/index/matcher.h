@@ -1,0 +1,43 @@
+/* Matcher: finds and scores the rows that pass a query's filter. The vector clause is not part of
+ * the filter.
+ *
+ * One matcher serves a search in all stores. Each step calls matcher_attach() with a settled index,
+ * and then uses the other functions while that index does not change.
+ */
+#ifndef TARN_SEARCH_MATCHER_H
+#define TARN_SEARCH_MATCHER_H
+
+#include "core/search/index/search_index.h"
+#include "core/search/syntax/query.h"
+
+/* The cursor after the last row. A walk begins at 0. */
+#define MATCHER_END UINT32_MAX
+
+struct matcher;
+
+/* The query and the definition must outlive the matcher. */
+struct matcher *matcher_new(const struct query *query, const struct index_definition *definition);
+void matcher_free(struct matcher *matcher);
+void matcher_attach(struct matcher *matcher, const struct search_index *index);
+
+/* Writes up to `rows_max` matching rows from `*cursor` on, in ascending order, and advances the
+ * cursor. Returns their number, which can be 0 before the end. */
+size_t matcher_next(struct matcher *matcher, uint32_t *cursor, uint32_t *rows, size_t rows_max,
+                    int64_t *work_left);
+bool matcher_accepts(struct matcher *matcher, uint32_t row);
+
+/* ---- scores ---- */
+
+enum search_scorer { SCORER_BM25, SCORER_TFIDF };
+
+/* Scores depend on counts over all stores and shards, such as the documents that contain a word.
+ * These counts are an array of integers, and the arrays of stores and shards add up. Returns its
+ * length, which is 0 if the scores of this query need no counts. */
+size_t matcher_counts_length(const struct matcher *matcher);
+/* Adds the counts of the attached index, and advances the cursor as matcher_next() does. */
+void matcher_count(struct matcher *matcher, uint32_t *cursor, uint64_t *counts, int64_t *work_left);
+/* Returns the score of a matching row. */
+double matcher_score(struct matcher *matcher, uint32_t row, enum search_scorer scorer,
+                     const uint64_t *counts);
+
+#endif

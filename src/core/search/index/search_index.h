@@ -1,0 +1,79 @@
+/* Search index: the rows of one definition in one store. It is derived from the store's keys.
+ *
+ * Invariants
+ *  1. A settled index has exactly one row for each document that it covers, except for documents
+ *     in hidden slots, expired ones, and those with a value that does not suit its field. Expired
+ *     hash fields are left out. So a reader of a settled index checks none of this.
+ *  2. A key keeps its row number for as long as it has a row. A walk in the order of row numbers
+ *     thus meets such a key exactly once, whatever is written between its steps.
+ *  3. A row holds no address of an entry. Readers keep no address of an index between steps.
+ *
+ * Work is counted in units of about 10 ns. A function that takes `work_left` subtracts its work,
+ * and returns soon after nothing is left. Thread: the store's.
+ */
+#ifndef TARN_SEARCH_INDEX_H
+#define TARN_SEARCH_INDEX_H
+
+#include "core/search/syntax/index_definition.h"
+#include "core/store/store.h"
+
+#define SEARCH_WORK_UNLIMITED (INT64_MAX / 2)
+
+struct search_index;
+struct vector_column;
+
+/* ---- the indexes of a store ---- */
+
+struct index_wanted {
+    uint32_t database;
+    struct index_definition *definition;
+};
+
+/* Gives the store exactly these indexes. An index with the same database, name and source stays.
+ * search_indexes_step() fills the new ones, and frees the others. */
+void search_indexes_adopt(struct store *store, const struct index_wanted *wanted, size_t count);
+/* Settles all indexes, and frees dropped ones. Returns whether any work remains. */
+bool search_indexes_step(struct store *store, int64_t *work_left);
+/* Returns the index with this name, or NULL. */
+struct search_index *search_index_find(const struct store *store, uint32_t database,
+                                       struct span name);
+
+/* ---- one index ---- */
+
+struct index_definition *search_index_definition(const struct search_index *index);
+/* Returns a number that no other index of this store has had. Row numbers are valid only with it. */
+uint64_t search_index_serial(const struct search_index *index);
+/* Brings the index up to date as of `now_ms`. Returns false if the work ran out first. */
+bool search_index_settle(struct search_index *index, int64_t now_ms, int64_t *work_left);
+
+struct index_statistics {
+    uint64_t documents;
+    uint64_t terms;    /* distinct words */
+    uint64_t records;  /* entries of posting lists, and numbers */
+    uint64_t failures; /* documents that are left out because of an unsuitable value */
+    uint64_t bytes;    /* including vector_bytes */
+    uint64_t vector_bytes;
+    uint64_t keys_to_scan; /* an estimate; 0 once the existing keys have been indexed */
+};
+
+/* Adds the statistics of the index to `sum`. */
+void search_index_count(const struct search_index *index, struct index_statistics *sum);
+
+/* ---- the rows of a settled index ---- */
+
+/* Finds the row of a key. Returns false if the key has none. */
+bool search_index_find_row(const struct search_index *index, struct span key, uint32_t *row);
+struct span search_row_key(const struct search_index *index, uint32_t row);
+/* Returns a number that changes whenever the row's document may have changed. */
+uint64_t search_row_version(const struct search_index *index, uint32_t row);
+/* Returns the row's entry, which may be cold. */
+const struct entry *search_row_entry(const struct search_index *index, uint32_t row);
+/* Gets the first value of a NUMERIC field. Returns false if there is none. */
+bool search_row_number(const struct search_index *index, uint32_t row, uint16_t field,
+                       double *number);
+/* Gets the sort value of a SORTABLE field of type TAG or TEXT. Returns false if there is none. */
+bool search_row_sort_text(const struct search_index *index, uint32_t row, uint16_t field,
+                          struct span *text);
+const struct vector_column *search_index_vectors(const struct search_index *index, uint16_t field);
+
+#endif
