@@ -87,6 +87,7 @@ include tests/unit/core/store/tests.am
 include tests/unit/core/oplog/tests.am
 include tests/unit/core/commands/tests.am
 include tests/unit/core/access/tests.am
+include tests/unit/core/search/tests.am
 include tests/unit/core/snapshot/tests.am
 include tests/unit/core/execute/tests.am
 include tests/unit/core/replication/tests.am
