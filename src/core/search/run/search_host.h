@@ -1,0 +1,70 @@
+/* Search host: what the node gives a command with RULE_SEARCHES, in call_environment.search_host.
+ * Such a command uses keys that no argument names, and may take several runs.
+ *
+ *   run: state is NULL -> one step -> search_host_pause() -> run: one step -> ... -> run: reply
+ *
+ *  1. The row also has COMMAND_GATHERS, but the command is called once per run, and call.gather is
+ *     NULL. A run has all stores, unless the previous run has set `next_stores`.
+ *  2. Each run is admitted like a new request, with the same arguments at other addresses. Anything
+ *     may have changed since the last run. Statistics, the slow log and MONITOR see one command.
+ *  3. A run that pauses writes no reply. It may emit effects.
+ *  4. The node calls `release` after the last run, and also if the request is refused, forwarded or
+ *     disconnected between runs. That can happen on any thread, without a store.
+ *  5. In a transaction or a script, the work is unlimited, and the command must not pause.
+ */
+#ifndef TARN_SEARCH_HOST_H
+#define TARN_SEARCH_HOST_H
+
+#include "core/commands/call.h"
+
+enum key_right { KEY_RIGHT_READ, KEY_RIGHT_WRITE };
+
+struct search_host {
+    /* ---- set by the node ---- */
+
+    /* The work that this run may do, in the units of core/search/index/search_index.h. The command
+     * subtracts its work. It is positive when the run begins. */
+    int64_t work_left;
+    bool may_pause;
+    /* The user's key patterns. Both functions are NULL for a user who may use all keys. */
+    bool (*may_read_key)(const struct search_host *host, struct span key);
+    bool (*may_use_prefix)(const struct search_host *host, struct span prefix,
+                           enum key_right right);
+    /* Returns whether the entry's value can be read in this run without waiting for the disk. If
+     * not, the node fetches the value before the next run. NULL: all values count as readable. */
+    bool (*fetch_value)(struct search_host *host, struct store *store, const struct entry *entry);
+
+    /* ---- set by the command ---- */
+
+    void *state; /* NULL in the first run */
+    void (*release)(void *state);
+    bool is_unfinished;   /* the command needs another run */
+    uint64_t next_stores; /* the stores that the next run needs, as bits; 0: all */
+    size_t state_bytes;   /* the memory of `state`, which counts as the client's */
+};
+
+/* Returns a host for a command that runs at once, and may use all keys. */
+static inline struct search_host search_host_unlimited(void) {
+    return (struct search_host){.work_left = INT64_MAX / 2};
+}
+
+/* Asks for another run, which gets `state`. */
+static inline void search_host_pause(struct search_host *host, void *state,
+                                     void (*release)(void *state)) {
+    ASSERT(host->may_pause);
+    host->state = state;
+    host->release = release;
+    host->is_unfinished = true;
+}
+
+static inline bool search_host_may_read(const struct search_host *host, struct span key) {
+    return host->may_read_key == NULL || host->may_read_key(host, key);
+}
+
+/* Whether the user has the right on every key that begins with the prefix. */
+static inline bool search_host_covers(const struct search_host *host, struct span prefix,
+                                      enum key_right right) {
+    return host->may_use_prefix == NULL || host->may_use_prefix(host, prefix, right);
+}
+
+#endif
