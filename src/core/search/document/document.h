@@ -1,6 +1,15 @@
 /* Document: reads a hash or a JSON value for indexing and for results. Reading neither counts as an
  * access nor warms a value, and omits hash fields that have expired.
  *
+ *   FIELD       IN A HASH                        IN JSON, FOR EACH MATCH OF THE PATH
+ *   TAG         any string                       a string or a boolean, or an array of those
+ *   TEXT        any string                       a string, or an array of strings
+ *   NUMERIC     a number, which may be infinite  a number, or an array of numbers
+ *   VECTOR      finite floats, little endian     an array of numbers that are finite as floats
+ *
+ * JSON's null is skipped, except inside a vector. Any other value does not suit its field, and
+ * neither does a path that needs too much work.
+ *
  * Lifecycle: document_new(); any number of document_open() and document_close(); document_free().
  * The store must not change while a document is open. Thread: the store's.
  */
@@ -29,6 +38,10 @@ bool document_has_type(const struct index_definition *definition, const struct e
  * if the key has expired, or all of its fields have. */
 bool document_open(struct document *document, struct store *store, const struct entry *entry,
                    int64_t now_ms);
+/* The same for a cold entry whose value has been fetched. `value` is not needed afterwards. */
+bool document_open_fetched(struct document *document, struct store *store,
+                           const struct entry *entry, struct span value, int64_t now_ms);
+/* Does nothing if the document is not open, such as after a failed document_open(). */
 void document_close(struct document *document);
 
 /* Reads a field. The values are valid until the next call. Returns false if a value does not suit
@@ -41,7 +54,8 @@ int64_t document_fields_due_ms(struct document *document,
                                const struct index_definition *definition);
 
 /* Appends a hash field, or the first match of `path` in a JSON value, as results show it. With
- * `shows_all_matches`, appends a JSON array of all matches. Returns false if there is none. */
+ * `shows_all_matches`, appends a JSON array of all matches. Returns false if there is none.
+ * A single match shows a string without quotes, a boolean as 1 or 0, and null as no match. */
 bool document_show(struct document *document, struct span identifier, const struct json_path *path,
                    bool shows_all_matches, struct buffer *text);
 /* Visits all fields of a hash. A JSON value is one field with the name "$". */

@@ -548,6 +548,29 @@ int64_t expiring_value_earliest(const struct entry *entry) {
     return earliest_ms;
 }
 
+int64_t expiring_value_latest(const struct entry *entry) {
+    if (!is_pack(entry)) {
+        const struct large_expiring *large = large_of(entry);
+        const uint64_t count = large->order.count;
+        return count == 0 || count < large->fields->element_count
+                   ? ENTRY_NO_EXPIRY
+                   : moment_read(sequence_get(&large->order, &order_kind, count - 1).bytes)
+                         .expiry_ms;
+    }
+    int64_t latest_ms = ENTRY_NO_EXPIRY;
+    const unsigned char *pack = entry_pack(entry);
+    for (size_t position = listpack_first(pack); position != LISTPACK_END;
+         position = pack_next(pack, position)) {
+        char scratch[LISTPACK_NUMBER_TEXT_MAX];
+        const int64_t expiry_ms = pack_read(pack, position, scratch).expiry_ms;
+        if (expiry_ms == ENTRY_NO_EXPIRY) {
+            return ENTRY_NO_EXPIRY;
+        }
+        latest_ms = expiry_ms > latest_ms ? expiry_ms : latest_ms;
+    }
+    return latest_ms;
+}
+
 bool expiring_value_find_past(const struct entry *entry, int64_t now_ms,
                               char scratch[ELEMENT_SCRATCH_BYTES], struct span *name) {
     if (!is_pack(entry)) {

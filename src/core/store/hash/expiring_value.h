@@ -69,6 +69,8 @@ bool expiring_value_get(const struct store *store, const struct entry *entry, st
                         char *scratch, struct timed_value *timed);
 /* When the first field expires, or ENTRY_NO_EXPIRY. */
 int64_t expiring_value_earliest(const struct entry *entry);
+/* When the last field expires, or ENTRY_NO_EXPIRY if any field does not. */
+int64_t expiring_value_latest(const struct entry *entry);
 /* A field that is past at that time; false: there is none. */
 bool expiring_value_find_past(const struct entry *entry, int64_t now_ms,
                               char scratch[ELEMENT_SCRATCH_BYTES], struct span *name);
