@@ -12,7 +12,10 @@
 
 #include <stdatomic.h>
 
+#define INDEX_SOURCE_BYTES_MAX ((size_t)1024 * 1024)
 #define INDEX_FIELDS_MAX 1024
+#define INDEX_PREFIXES_MAX 1024
+#define INDEX_STOP_WORDS_MAX 1024
 #define INDEX_DIMENSIONS_MAX 32768
 
 enum index_field_type { INDEX_TAG, INDEX_NUMERIC, INDEX_TEXT, INDEX_VECTOR };
@@ -23,6 +26,14 @@ struct vector_format {
     uint32_t dimensions;
     enum vector_metric metric;
     bool is_approximate; /* HNSW: KNN may miss a neighbor */
+};
+
+/* Options of HNSW that have no effect. FT.INFO shows them. */
+struct vector_tuning {
+    uint64_t m;
+    uint64_t ef_construction;
+    uint64_t ef_runtime;
+    double epsilon;
 };
 
 struct index_field {
@@ -37,6 +48,9 @@ struct index_field {
     bool has_no_stems;           /* TEXT */
     double weight;               /* TEXT */
     struct vector_format vector; /* VECTOR */
+    struct vector_tuning tuning; /* VECTOR */
+    bool is_unsearchable;        /* NOINDEX: no query refers to the field */
+    bool has_suffix_trie;        /* WITHSUFFIXTRIE, which has no effect */
 };
 
 struct index_definition {
@@ -48,10 +62,11 @@ struct index_definition {
     uint32_t prefixes_count;
     double score;
     bool has_own_stop_words;
-    struct span *stop_words; /* case folded and sorted */
+    const struct span *stop_words; /* case folded and sorted; its own or the default ones */
     uint32_t stop_words_count;
     struct index_field *fields;
     uint32_t fields_count;
+    struct buffer stop_word_bytes; /* the memory of the index's own stop words */
 };
 
 /* Appends the source for the arguments of FT.CREATE that follow the index name. */
@@ -65,6 +80,8 @@ void index_definition_release(struct index_definition *definition);
 
 /* Whether the key begins with one of the prefixes. */
 bool index_definition_covers(const struct index_definition *definition, struct span key);
+/* Whether a case-folded word is a stop word. */
+bool index_definition_is_stop_word(const struct index_definition *definition, struct span word);
 /* Returns the field that queries know by this name, or NULL. */
 const struct index_field *index_definition_field(const struct index_definition *definition,
                                                  struct span name);
