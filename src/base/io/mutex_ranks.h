@@ -55,6 +55,7 @@
     ROW(COLD_THREADS,    "the jobs of the threads that read and write cold values")                \
     ROW(QUORUM,          "the members of the write quorum, and their positions")                   \
     ROW(FEATURES,        "the format levels that replicas and cluster members can read")           \
+    ROW(INDEX_CATALOG,   "the definitions of search indexes")                                      \
     ROW(SCRIPTS,         "the script cache")                                                       \
     ROW(SCRIPT_EVIDENCE, "the table of the scripts that are unsafe to shard")                      \
     ROW(WATCHDOG,        "the timers and the exit code of the shutdown watchdog")                  \

@@ -15,6 +15,7 @@
 #include "core/store/compression/compression_visits.h"
 #include "core/store/features.h"
 #include "core/store/image/cut.h"
+#include "core/store/index_catalog.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/shadow_cache.h"
 #include "core/store/slot_memory.h"
@@ -552,6 +553,12 @@ static const struct effect_kind_row kind_rows[] = {
                             JSON_ROW(EFFECT_PART_VALUE | EFFECT_PART_NUMBER)},
     [EFFECT_JSON_MERGE] = {.name = "json_merge", JSON_ROW(EFFECT_PART_VALUE)},
     [EFFECT_JSON_REMOVE] = {.name = "json_remove", JSON_ROW(EFFECT_PART_NUMBER)},
+    [EFFECT_INDEX_CHANGE] = {.name = "index_change",
+                             .features = FEATURES_SEARCH,
+                             .parts = EFFECT_PART_FIELD | EFFECT_PART_VALUE | EFFECT_PART_NUMBER,
+                             .is_value = catalog_change_is_valid,
+                             .write_commands = log_export_index_change,
+                             .write_text = log_export_index_text},
 };
 _Static_assert(sizeof(kind_rows) / sizeof(kind_rows[0]) == EFFECT_KINDS, "every kind has a row");
 _Static_assert(EFFECT_KINDS <= UINT8_MAX + 1, "a kind fits its byte in the log");
@@ -617,7 +624,7 @@ static bool is_of_group(enum effect_kind kind) {
 bool effect_invalidates(const struct effect *effect) {
     const enum effect_kind kind = effect->kind;
     const bool may_create = kind == EFFECT_STREAM_PUT || kind == EFFECT_STREAM_GROUP_CREATE;
-    return effect_changes_data(kind) && !effect_is_of_library(kind) &&
+    return effect_changes_data(kind) && !effect_is_of_definition(kind) &&
            !effect_keeps_value(effect) && (!is_of_group(kind) || may_create);
 }
 
@@ -817,6 +824,13 @@ uint64_t effect_apply_to_database(struct store *store, const struct effect *effe
         if (store_owns(store, 0)) { /* Only that store has them. */
             libraries_change(&store->libraries, effect->field,
                              effect->kind == EFFECT_LIBRARY_PUT ? &effect->value : NULL);
+        }
+        return 0;
+    }
+    if (effect->kind == EFFECT_INDEX_CHANGE) {
+        if (store_owns(store, 0) && store->catalog != NULL) {
+            index_catalog_change(store->catalog, (uint32_t)effect->number, effect->field,
+                                 effect->value);
         }
         return 0;
     }

@@ -69,6 +69,12 @@ struct effect_record {
     bool is_joined;
 };
 
+/* Whether the effect changes a function library or the definition of a search index. Such an effect
+ * has node scope and changes no key. What it changes is in the image of slot 0. */
+static inline bool effect_is_of_definition(enum effect_kind kind) {
+    return effect_is_of_library(kind) || kind == EFFECT_INDEX_CHANGE;
+}
+
 /* Appends the entry. True: effect.block is the value, and was left out, since it is large; the
  * entry is whole once the caller has its bytes follow. Parts that the kind has not are ignored. */
 bool effect_write(struct buffer *out, const struct effect_record *record);

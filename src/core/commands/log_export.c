@@ -7,6 +7,7 @@
 #include "base/protocol/resp_command.h"
 #include "core/commands/note.h"
 #include "core/store/entry.h"
+#include "core/store/index_catalog.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/sorted_set/sorted_value.h"
@@ -175,6 +176,29 @@ void log_export_library_delete(const struct effect_record *record, struct buffer
     finish(&command, commands);
 }
 
+/* Splits a definition's source, a RESP array, into the number of its elements and their bytes. */
+static bool split_source(struct span source, int64_t *count, struct span *elements) {
+    const char *end = memchr(source.bytes, '\n', source.length);
+    const size_t head_bytes = end == NULL ? 0 : (size_t)(end + 1 - source.bytes);
+    *elements = span_of(source.bytes + head_bytes, source.length - head_bytes);
+    return head_bytes > 3 && source.bytes[0] == '*' &&
+           number_parse(span_of(source.bytes + 1, head_bytes - 3), count) && *count >= 0 &&
+           (uint64_t)*count <= elements->length;
+}
+
+void log_export_index_change(const struct effect_record *record, struct buffer *commands) {
+    const struct span source = catalog_change_source(record->effect.value);
+    struct span elements = span_of("", 0);
+    int64_t count = 0;
+    if (source.length == 0 || split_source(source, &count, &elements)) {
+        resp_command_begin(commands, 2 + (size_t)count);
+        resp_command_argument(commands,
+                              span_of_string(source.length == 0 ? "FT.DROPINDEX" : "FT.CREATE"));
+        resp_command_argument(commands, record->effect.field);
+        buffer_append_span(commands, elements);
+    }
+}
+
 /* A row's command, with the effect's parts for the words that name them. */
 static void add_words(struct command_text *command, const char *words,
                       const struct effect_record *record) {
@@ -203,7 +227,12 @@ void log_export_commands(struct log_export *export, const struct effect_record *
     if (!effect_changes_data(effect->kind) && !(is_message && export->has_messages)) {
         return;
     }
-    if (effect->kind == EFFECT_DATABASE_FLUSH) {
+    /* A Redis replica may lack the search module, and would stop at an unknown command. */
+    if (effect->kind == EFFECT_INDEX_CHANGE &&
+        (export->has_messages || effect->field.length == 0)) {
+        return;
+    }
+    if (effect->kind == EFFECT_DATABASE_FLUSH || effect->kind == EFFECT_INDEX_CHANGE) {
         select_database(export, effect->number, commands);
     } else if ((row->parts & EFFECT_PART_KEY) != 0) {
         select_database(export, (int64_t)record->database, commands);
@@ -225,6 +254,18 @@ void log_export_part(struct buffer *text, const char *name, struct span bytes) {
     option_quote(span_of(bytes.bytes, shown), text);
     if (shown < bytes.length) {
         buffer_format(text, "...(%zu bytes)", bytes.length);
+    }
+}
+
+void log_export_index_text(const struct effect_record *record, struct buffer *text) {
+    const struct catalog_reader change = catalog_reader_of(record->effect.value);
+    buffer_format(text, " db=%lld", (long long)record->effect.number);
+    log_export_part(text, "name", record->effect.field);
+    buffer_format(text, " version=%llu", (unsigned long long)change.version);
+    if (change.rest.length > 0) {
+        log_export_part(text, "definition", change.rest);
+    } else if (record->effect.field.length > 0) {
+        buffer_append_string(text, " dropped");
     }
 }
 

@@ -14,7 +14,7 @@
 
 struct log_export {
     int64_t database;  /* that the commands so far lead to; LOG_EXPORT_NO_DATABASE at the start */
-    bool has_messages; /* PUBLISH and SPUBLISH, too: for who follows the log */
+    bool has_messages; /* for a Redis replica: with PUBLISH and SPUBLISH, without FT commands */
 };
 
 #define LOG_EXPORT_NO_DATABASE (-1)
@@ -33,6 +33,7 @@ void log_export_sorted_put(const struct effect_record *record, struct buffer *co
 void log_export_field_put(const struct effect_record *record, struct buffer *commands);
 void log_export_field_expire_at(const struct effect_record *record, struct buffer *commands);
 void log_export_library_delete(const struct effect_record *record, struct buffer *commands);
+void log_export_index_change(const struct effect_record *record, struct buffer *commands);
 void log_export_message(const struct effect_record *record, struct buffer *commands);
 
 /* Appends one line: kind, place, and the parts that the kind has; of a long value only the
@@ -43,5 +44,7 @@ void log_export_part(struct buffer *text, const char *name, struct span bytes);
 /* For the rows of record_put and record_delete: appends the record's fields, or its bytes if it has
  * no form of core/transactions/promise.h. */
 void log_export_record_text(const struct effect_record *record, struct buffer *text);
+/* For the row of index_change: appends the database, the name, the version and the source. */
+void log_export_index_text(const struct effect_record *record, struct buffer *text);
 
 #endif

@@ -67,7 +67,7 @@ static enum effect_replay_status apply(struct replay *replay, const struct effec
     if (record->slot == EFFECT_NODE_SLOT) {
         bool is_in_some = position < replay->images_end &&
                           effect_changes_data(record->effect.kind) &&
-                          !effect_is_of_library(record->effect.kind);
+                          !effect_is_of_definition(record->effect.kind);
         status = is_in_some ? apply_to_slots(replay, record, position)
                             : effect_replay_to_store(replay->store, record);
     } else if (!store_owns(replay->store, record->slot) ||

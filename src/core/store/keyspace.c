@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "core/store/cold/cold.h"
 #include "core/store/hidden_slots.h"
+#include "core/store/index_catalog.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
 
@@ -14,6 +15,7 @@ struct keyspace *keyspace_new(const struct store_options *options, uint32_t stor
     keyspace->database_count = database_count;
     keyspace->secret = seeds[0];
     database_set_fill(&keyspace->sharded, STORE_DATABASES_MAX);
+    struct index_catalog *catalog = index_catalog_new();
     for (uint32_t i = 0; i < store_count; i++) {
         uint32_t first = SLOTS * i / store_count;
         uint32_t next = SLOTS * (i + 1) / store_count;
@@ -25,6 +27,7 @@ struct keyspace *keyspace_new(const struct store_options *options, uint32_t stor
             .slot_count = next - first,
             .database_count = database_count,
         });
+        keyspace->stores[i]->catalog = catalog;
         keyspace->stores[i]->watches.counter = &keyspace->ready_keys;
         keyspace->stores[i]->versions = store_count == 1 ? NULL : keyspace->versions;
         memset(&keyspace->owners[first], (int)i, next - first);
@@ -36,9 +39,11 @@ struct keyspace *keyspace_new(const struct store_options *options, uint32_t stor
 }
 
 void keyspace_free(struct keyspace *keyspace) {
+    struct index_catalog *catalog = keyspace_catalog(keyspace);
     for (uint32_t i = 0; i < keyspace->store_count; i++) {
         store_free(keyspace->stores[i]);
     }
+    index_catalog_free(catalog);
     memory_free(keyspace->pins);
     memory_free(keyspace);
 }

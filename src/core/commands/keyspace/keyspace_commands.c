@@ -3,6 +3,7 @@
 #include "base/block.h"
 #include "base/glob.h"
 #include "base/memory.h"
+#include "core/commands/catalog_changes.h"
 #include "core/commands/keyspace/keys.h"
 #include "core/commands/long_read/reads.h"
 #include "core/store/hidden_slots.h"
@@ -170,10 +171,11 @@ static uint64_t visible_keys(const struct keyspace *keyspace, uint32_t database)
     return keys;
 }
 
-/* Empties a database. As in Redis, clients drop their caches even if it was empty. Returns the
- * number of visible keys removed. */
+/* Empties a database, and drops its search indexes. As in Redis, clients drop their caches even if
+ * it was empty. Returns the number of visible keys removed. */
 static uint64_t flush(struct call *call, uint32_t database) {
     call_invalidate_all(call);
+    catalog_emit_flush(call, database);
     const struct effect effect = {.kind = EFFECT_DATABASE_FLUSH, .number = database};
     if (!is_used(call->environment->keyspace, database)) {
         return 0;
@@ -237,8 +239,8 @@ static void swapdb(struct call *call) {
     if (numbers[0] != numbers[1]) {
         keys = visible_keys(call->environment->keyspace, (uint32_t)numbers[0]) +
                visible_keys(call->environment->keyspace, (uint32_t)numbers[1]);
-        call_emit_to_database(call, &(struct effect){.kind = EFFECT_DATABASE_SWAP,
-                                                     .number = numbers[0] << 32 | numbers[1]});
+        catalog_emit_swap(call, &(struct effect){.kind = EFFECT_DATABASE_SWAP,
+                                                 .number = numbers[0] << 32 | numbers[1]});
     }
     tell_change(call, DATABASES_SWAPPED, keys);
     reply_ok(call->reply);
