@@ -11,18 +11,10 @@
 #ifndef TARN_SEARCH_PIPELINE_H
 #define TARN_SEARCH_PIPELINE_H
 
-#include "base/protocol/reply.h"
+#include "core/search/aggregate/property.h"
 #include "core/search/syntax/index_definition.h"
 
 struct pipeline;
-
-enum property_type { PROPERTY_NULL, PROPERTY_NUMBER, PROPERTY_TEXT };
-
-struct property {
-    enum property_type type;
-    double number;
-    struct span text;
-};
 
 /* A value that the pipeline needs from each match. */
 struct pipeline_input {
@@ -48,6 +40,8 @@ const struct pipeline_input *pipeline_inputs(const struct pipeline *pipeline, si
 void pipeline_pack_field(struct buffer *all, struct span name, struct span value);
 /* Adds a match, with one value for each input. A NUMERIC field and a distance are numbers. */
 void pipeline_add(struct pipeline *pipeline, struct span key, const struct property *values);
+/* Returns the work of one pipeline_add(). */
+int64_t pipeline_add_work(const struct pipeline *pipeline);
 /* Returns the memory that the pipeline's rows take. */
 size_t pipeline_bytes(const struct pipeline *pipeline);
 
@@ -56,7 +50,8 @@ size_t pipeline_bytes(const struct pipeline *pipeline);
 bool pipeline_write_part(struct pipeline *pipeline, struct buffer *part, int64_t *work_left);
 /* Returns false if the part is invalid. */
 bool pipeline_add_part(struct pipeline *pipeline, struct span part);
-bool pipeline_finish(struct pipeline *pipeline, int64_t *work_left);
+/* Runs the remaining steps, and prepares the reply for this version of RESP. */
+bool pipeline_finish(struct pipeline *pipeline, int protocol, int64_t *work_left);
 void pipeline_reply(const struct pipeline *pipeline, struct reply *reply);
 
 #endif

@@ -1,0 +1,34 @@
+/* Expression: the condition of a FILTER step, compiled to postfix instructions.
+ *
+ * Operands are numbers, quoted strings, NULL, @names and exists(@name). The operators, from the
+ * lowest precedence to the highest, are:  ||  &&  !  == != < <= > >=  + -  * / %  ^  unary minus.
+ * A text that spells a number is compared with a number as that number. Arithmetic on other values
+ * gives null, and an ordering comparison with null is false.
+ */
+#ifndef TARN_SEARCH_EXPRESSION_H
+#define TARN_SEARCH_EXPRESSION_H
+
+#include "core/search/aggregate/property.h"
+
+#define EXPRESSION_BYTES_MAX ((size_t)1024 * 1024)
+/* The most operators that may wait for their operands at once. */
+#define EXPRESSION_NESTING_MAX 128
+
+struct expression;
+
+/* Finds the position of a name in the rows. Returns false after it has appended an error. */
+struct column_finder {
+    bool (*find)(void *context, struct span name, uint32_t *column, struct buffer *error);
+    void *context;
+};
+
+/* On failure, returns NULL and appends the text of an error reply. */
+struct expression *expression_parse(struct span text, struct column_finder finder,
+                                    struct buffer *error);
+void expression_free(struct expression *expression);
+
+bool expression_accepts(const struct expression *expression, const struct property *row);
+/* Returns the number of instructions. */
+size_t expression_length(const struct expression *expression);
+
+#endif

@@ -1,0 +1,73 @@
+#include "core/search/aggregate/property.h"
+
+#include "base/bytes.h"
+#include "base/compare.h"
+#include "base/varint.h"
+
+#include <math.h>
+#include <stdio.h>
+
+bool property_number(const struct property *property, double *number) {
+    *number = property->number;
+    return property->type == PROPERTY_NUMBER ||
+           (property->type == PROPERTY_TEXT && number_parse_double(property->text, number));
+}
+
+int property_compare(const struct property *one, const struct property *other) {
+    if (one->type != other->type || one->type == PROPERTY_NULL) {
+        return COMPARE(one->type, other->type);
+    }
+    if (one->type == PROPERTY_TEXT) {
+        const int order = span_compare(one->text, other->text);
+        return COMPARE(order, 0);
+    }
+    if (isunordered(one->number, other->number)) {
+        return COMPARE(isnan(one->number) == 0, isnan(other->number) == 0);
+    }
+    return COMPARE(one->number, other->number);
+}
+
+void property_write(struct buffer *bytes, const struct property *property) {
+    buffer_append_byte(bytes, (char)property->type);
+    if (property->type == PROPERTY_NUMBER) {
+        /* Adding zero turns -0 into 0. */
+        const double number = isnan(property->number) ? (double)NAN : property->number + 0.0;
+        bytes_store_double(buffer_reserve(bytes, sizeof(number)), number);
+        buffer_commit(bytes, sizeof(number));
+    } else if (property->type == PROPERTY_TEXT) {
+        varint_append(bytes, property->text.length);
+        buffer_append_span(bytes, property->text);
+    }
+}
+
+bool property_read(struct span *rest, struct property *property) {
+    uint64_t type;
+    if (!varint_read(rest, &type) || type > PROPERTY_TEXT) {
+        return false;
+    }
+    *property = (struct property){.type = (enum property_type)type};
+    if (type == PROPERTY_NUMBER) {
+        if (rest->length < sizeof(double)) {
+            return false;
+        }
+        property->number = bytes_load_double(rest->bytes);
+        *rest = span_of(rest->bytes + sizeof(double), rest->length - sizeof(double));
+    }
+    return type != PROPERTY_TEXT || varint_read_span(rest, &property->text);
+}
+
+void property_reply(struct reply *reply, const struct property *property) {
+    const double number = property->number;
+    if (property->type == PROPERTY_NULL) {
+        reply_null(reply);
+    } else if (property->type == PROPERTY_TEXT) {
+        reply_bulk(reply, property->text);
+    } else if (isnan(number)) {
+        reply_bulk_string(reply, "nan");
+    } else if (fabs(number) < 0x1p63 && number == trunc(number)) {
+        reply_bulk_integer(reply, (int64_t)number);
+    } else {
+        char text[NUMBER_DOUBLE_TEXT_BYTES_MAX];
+        reply_bulk(reply, span_of(text, (size_t)snprintf(text, sizeof(text), "%.12g", number)));
+    }
+}
