@@ -21,7 +21,7 @@ void vector_column_put(struct vector_column *column, struct heap *heap, uint32_t
                        const float *vectors, size_t count);
 size_t vector_column_bytes(const struct vector_column *column);
 /* See base/relocation.h. */
-bool vector_column_relocate(struct vector_column **column, struct relocation *relocation);
+bool vector_column_relocate(struct vector_column **place, struct relocation *relocation);
 
 /* A query vector, prepared for the columns of one field in any store. */
 struct vector_probe;

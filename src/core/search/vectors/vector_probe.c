@@ -1,0 +1,161 @@
+/* Scans of a vector column: first the sketches, if the probe may miss, and then the codes. */
+#include "core/search/vectors/vector_rows.h"
+
+/* The rows that pass through both stages together. */
+#define BATCH_ROWS 256
+#define CACHE_LINE_BYTES ((size_t)64)
+/* Rows lie anywhere in the heap, so a scan prefetches about this much ahead of its place. */
+#define PREFETCH_BYTES ((size_t)4096)
+/* A scan reads this much in one unit of work. */
+#define BYTES_PER_WORK 192
+
+struct vector_probe {
+    struct vector_format format;
+    const struct vector_kernels *kernels;
+    struct code_query code;
+    bool has_sketch;
+    struct sketch_query sketch;
+    double squares;
+    float vector[];
+};
+
+struct batch {
+    size_t count;
+    uint32_t numbers[BATCH_ROWS];
+    struct vector_row *rows[BATCH_ROWS];
+};
+
+struct vector_probe *vector_probe_new(const struct vector_format *format, const float *vector,
+                                      bool may_miss) {
+    const size_t vector_bytes = format->dimensions * sizeof(float);
+    struct vector_probe *probe = memory_alloc(sizeof(*probe) + vector_bytes);
+    *probe = (struct vector_probe){.format = *format,
+                                   .kernels = vector_kernels_for(cpu_best_vectors()),
+                                   .has_sketch = may_miss && vector_sketch_bytes(format) != 0,
+                                   .squares = vector_squares(vector, format->dimensions)};
+    ASSERT(isfinite(probe->squares));
+    memcpy(probe->vector, vector, vector_bytes);
+    code_query_init(&probe->code, format, vector);
+    if (probe->has_sketch) {
+        sketch_query_init(&probe->sketch, format, vector);
+    }
+    return probe;
+}
+
+void vector_probe_free(struct vector_probe *probe) {
+    code_query_free(&probe->code);
+    sketch_query_free(&probe->sketch);
+    memory_free(probe);
+}
+
+uint32_t vector_probe_work(const struct vector_probe *probe) {
+    const size_t code_bytes = vector_code_bytes(&probe->format);
+    /* Sketches usually reject all but a few rows. */
+    const size_t bytes =
+        probe->has_sketch ? vector_sketch_bytes(&probe->format) + code_bytes / 4 : code_bytes;
+    return (uint32_t)(1 + bytes / BYTES_PER_WORK);
+}
+
+float vector_probe_distance(const struct vector_probe *probe, const float *vectors, size_t count) {
+    float nearest = INFINITY;
+    for (size_t i = 0; i < count; i++) {
+        const float distance = vector_distance(&probe->format, probe->vector, probe->squares,
+                                               vectors + i * probe->format.dimensions);
+        nearest = distance < nearest ? distance : nearest;
+    }
+    return nearest;
+}
+
+/* ---- scanning ---- */
+
+/* Prefetches the first bytes of the rows before `end`. `*fetched` counts the
+ * rows that have been prefetched. */
+static inline void prefetch_rows(const struct batch *batch, size_t *fetched, size_t end,
+                                 size_t bytes) {
+    for (; *fetched < end && *fetched < batch->count; ++*fetched) {
+        const char *row = (const char *)batch->rows[*fetched];
+        for (size_t offset = 0; offset < bytes; offset += CACHE_LINE_BYTES) {
+            __builtin_prefetch(row + offset);
+        }
+        __builtin_prefetch(row + bytes - 1);
+    }
+}
+
+static size_t prefetched_bytes(size_t parts_bytes) {
+    const size_t bytes = sizeof(struct vector_row) + parts_bytes;
+    return bytes < PREFETCH_BYTES ? bytes : PREFETCH_BYTES;
+}
+
+/* Removes the rows whose sketches are all rejected. */
+static void filter_by_sketches(const struct vector_probe *probe, const struct vector_column *column,
+                               struct batch *batch) {
+    const size_t bytes = prefetched_bytes(column->sketch_bytes);
+    const size_t ahead = 1 + PREFETCH_BYTES / bytes;
+    size_t fetched = 0;
+    size_t kept = 0;
+    for (size_t i = 0; i < batch->count; i++) {
+        prefetch_rows(batch, &fetched, i + ahead, bytes);
+        struct vector_row *row = batch->rows[i];
+        bool is_rejected = true;
+        for (size_t j = 0; j < row->count; j++) {
+            is_rejected &= sketch_query_rejects(&probe->sketch, probe->kernels,
+                                                vector_row_sketch(column, row, j));
+        }
+        batch->rows[kept] = row;
+        batch->numbers[kept] = batch->numbers[i];
+        kept += !is_rejected;
+    }
+    batch->count = kept;
+}
+
+static size_t scan_codes(const struct vector_probe *probe, const struct vector_column *column,
+                         const struct batch *batch, float distance_max,
+                         struct vector_candidate *candidates) {
+    const size_t bytes = prefetched_bytes(column->sketch_bytes + column->code_bytes);
+    const size_t ahead = 1 + PREFETCH_BYTES / bytes;
+    size_t fetched = 0;
+    size_t count = 0;
+    for (size_t i = 0; i < batch->count; i++) {
+        prefetch_rows(batch, &fetched, i + ahead, bytes);
+        struct vector_row *row = batch->rows[i];
+        struct vector_candidate candidate = {
+            .row = batch->numbers[i], .low = INFINITY, .high = INFINITY};
+        for (size_t j = 0; j < row->count; j++) {
+            const struct distance_bounds bounds =
+                code_query_bounds(&probe->code, probe->kernels, vector_row_code(column, row, j));
+            candidate.low = bounds.low < candidate.low ? bounds.low : candidate.low;
+            candidate.high = bounds.high < candidate.high ? bounds.high : candidate.high;
+        }
+        if (candidate.low <= distance_max) {
+            candidates[count++] = candidate;
+        }
+    }
+    return count;
+}
+
+size_t vector_probe_scan(struct vector_probe *probe, const struct vector_column *column,
+                         const uint32_t *rows, size_t rows_count, float distance_max,
+                         struct vector_candidate *candidates) {
+    ASSERT(column->format.dimensions == probe->format.dimensions);
+    ASSERT(column->format.metric == probe->format.metric);
+    const bool filters = probe->has_sketch && column->sketch_bytes != 0 && isfinite(distance_max);
+    if (filters) {
+        sketch_query_limit(&probe->sketch, distance_max);
+    }
+    struct batch batch;
+    size_t count = 0;
+    for (size_t next = 0; next < rows_count;) {
+        size_t found = 0;
+        for (; next < rows_count && found < BATCH_ROWS; next++) {
+            batch.numbers[found] = rows[next];
+            batch.rows[found] = vector_row_find(column, rows[next]);
+            found += batch.rows[found] != NULL;
+        }
+        batch.count = found;
+        if (filters) {
+            filter_by_sketches(probe, column, &batch);
+        }
+        count += scan_codes(probe, column, &batch, distance_max, candidates + count);
+    }
+    return count;
+}
