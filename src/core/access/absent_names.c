@@ -5,7 +5,7 @@
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
-static const char category_names[] = "array cms cuckoo search tdigest timeseries topk";
+static const char category_names[] = "array cms cuckoo tdigest timeseries topk";
 
 /* A name is a prefix and one of the words. The word * stands for the internal and debugging
  * commands of a module, which change with each of its versions. */
@@ -33,9 +33,9 @@ static const struct family {
             "mrevrange nrange nrevrange queryindex querylabels range read revrange"},
     {"timeseries.", "*"},
     /* Search */
-    {"ft.", "_* add aggregate aliasadd aliasdel aliaslist aliasupdate alter config create cursor "
-            "debug debug|* del dictadd dictdel dictdump drop dropindex explain explaincli get "
-            "hybrid info internal_update mget profile safeadd search spellcheck sugadd sugdel "
+    {"ft.", "_* add aliasadd aliasdel aliaslist aliasupdate alter config cursor "
+            "debug debug|* del dictadd dictdel dictdump drop explain explaincli get "
+            "hybrid internal_update mget profile safeadd spellcheck sugadd sugdel "
             "sugget suglen synadd syndump synupdate tagvals"},
     {"ft.config|", "get help set"},
     {"ft.cursor|", "del gc profile read"},

@@ -28,6 +28,7 @@ const struct category categories[] = {
     {CATEGORY_SCRIPTING, "scripting"},
     {CATEGORY_JSON, "json"},
     {CATEGORY_BLOOM, "bloom"},
+    {CATEGORY_SEARCH, "search"},
     {0, NULL},
 };
 
@@ -49,7 +50,7 @@ unsigned categories_of(const struct command *command) {
         {"set", CATEGORY_SET},       {"sorted-set", CATEGORY_SORTED_SET},
         {"stream", CATEGORY_STREAM}, {"hyperloglog", CATEGORY_HYPERLOGLOG},
         {"geo", CATEGORY_GEO},       {"json", CATEGORY_JSON},
-        {"bf", CATEGORY_BLOOM},
+        {"bf", CATEGORY_BLOOM},      {"search", CATEGORY_SEARCH},
     };
     unsigned found = command->categories;
     /* Of XINFO and its like only the subcommands are in their group's category. */

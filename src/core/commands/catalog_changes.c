@@ -1,7 +1,5 @@
 #include "core/commands/catalog_changes.h"
 
-#include "base/varint.h"
-
 static struct index_catalog *catalog_of(const struct call *call) {
     return keyspace_catalog(call->environment->keyspace);
 }
@@ -10,35 +8,27 @@ bool catalog_is_decided_here(const struct keyspace *keyspace) {
     return keyspace->whole_slots == NULL || slot_set_has(keyspace->whole_slots, SLOT_ANCHOR);
 }
 
-static uint64_t next_version(const struct call *call) {
-    return call->environment->keyspace->is_in_cluster ? catalog_of(call)->stamp.version + 1 : 0;
-}
-
-/* Emits one index_change. The item is copied, because the effect may free the entry that has it. */
-static void emit(struct call *call, const struct catalog_item *item, uint64_t version) {
-    struct buffer bytes = BUFFER_EMPTY;
-    const size_t name_length = item->name.length;
-    buffer_append_span(&bytes, item->name);
-    varint_append(&bytes, version);
-    buffer_append_span(&bytes, item->source);
+void catalog_emit(struct call *call, const struct catalog_item *item) {
+    ASSERT(item->name.length > 0);
     const struct effect effect = {
         .kind = EFFECT_INDEX_CHANGE,
-        .field = span_of(bytes.bytes, name_length),
-        .value = span_of(bytes.bytes + name_length, bytes.length - name_length),
+        .field = item->name,
+        .value = item->source,
         .number = item->database,
         .expiry_ms = ENTRY_NO_EXPIRY,
     };
     call_emit_to_database(call, &effect);
-    buffer_free(&bytes);
 }
 
-static void emit_removal(struct call *call, const struct catalog_item *item, uint64_t version) {
-    emit(call, &(struct catalog_item){.database = item->database, .name = item->name}, version);
-}
-
-void catalog_emit(struct call *call, const struct catalog_item *item) {
-    ASSERT(item->name.length > 0);
-    emit(call, item, next_version(call));
+/* Removes the entry at this index. Its name is copied, because the effect frees the entry before
+ * the observers see the effect. */
+static void emit_removal(struct call *call, uint32_t index) {
+    const struct catalog_item *item = &catalog_of(call)->entries[index]->item;
+    struct buffer name = BUFFER_EMPTY;
+    buffer_append_span(&name, item->name);
+    catalog_emit(call,
+                 &(struct catalog_item){.database = item->database, .name = buffer_span(&name)});
+    buffer_free(&name);
 }
 
 void catalog_emit_flush(struct call *call, uint32_t database) {
@@ -48,7 +38,7 @@ void catalog_emit_flush(struct call *call, uint32_t database) {
     }
     for (uint32_t i = catalog->count; i-- > 0;) {
         if (catalog->entries[i]->item.database == database) {
-            emit_removal(call, &catalog->entries[i]->item, next_version(call));
+            emit_removal(call, i);
         }
     }
 }
@@ -65,8 +55,8 @@ void catalog_emit_swap(struct call *call, const struct effect *swap) {
     catalog_emit_flush(call, first);
     catalog_emit_flush(call, second);
     call_emit_to_database(call, swap);
-    struct catalog_reader reader = catalog_reader_of(buffer_span(&before));
-    for (struct catalog_item item; catalog_read(&reader, &item);) {
+    struct span rest = buffer_span(&before);
+    for (struct catalog_item item; catalog_read(&rest, &item);) {
         if (item.database == first || item.database == second) {
             item.database = item.database == first ? second : first;
             catalog_emit(call, &item);
@@ -77,8 +67,8 @@ void catalog_emit_swap(struct call *call, const struct effect *swap) {
 
 /* Whether the bytes are a catalog whose databases this node has. */
 static bool fits(const struct call *call, struct span serialized) {
-    struct catalog_reader reader = catalog_reader_of(serialized);
-    for (struct catalog_item item; catalog_read(&reader, &item);) {
+    struct span rest = serialized;
+    for (struct catalog_item item; catalog_read(&rest, &item);) {
         if (item.database >= call->environment->keyspace->database_count) {
             return false;
         }
@@ -86,49 +76,33 @@ static bool fits(const struct call *call, struct span serialized) {
     return catalog_is_valid(serialized);
 }
 
-/* Removes and adds definitions until the catalog has those of the reader. Both are sorted, and the
- * entries before `index` are already the wanted ones. */
-static void emit_differences(struct call *call, struct catalog_reader reader, uint64_t version) {
+/* Removes the entries from `index` on that are sorted before the wanted definition, or are another
+ * form of it. Returns whether the wanted definition is then at that index. */
+static bool remove_up_to(struct call *call, uint32_t index, const struct catalog_item *wanted) {
     const struct index_catalog *catalog = catalog_of(call);
-    uint32_t index = 0;
-    for (struct catalog_item wanted; catalog_read(&reader, &wanted); index++) {
-        bool is_there = false;
-        while (!is_there && index < catalog->count) {
-            const struct catalog_item *own = &catalog->entries[index]->item;
-            const int order = catalog_item_compare(own, &wanted);
-            if (order > 0) {
-                break;
-            }
-            is_there = order == 0 && span_equal(own->source, wanted.source);
-            if (!is_there) {
-                emit_removal(call, own, version);
-            }
+    while (index < catalog->count) {
+        const struct catalog_item *own = &catalog->entries[index]->item;
+        const int order = catalog_item_compare(own, wanted);
+        if (order > 0 || (order == 0 && span_equal(own->source, wanted->source))) {
+            return order == 0;
         }
-        if (!is_there) {
-            emit(call, &wanted, version);
-        }
+        emit_removal(call, index);
     }
-    while (catalog->count > index) {
-        emit_removal(call, &catalog->entries[index]->item, version);
-    }
+    return false;
 }
 
 bool catalog_emit_adoption(struct call *call, struct span serialized) {
-    const struct catalog_reader reader = catalog_reader_of(serialized);
     if (!fits(call, serialized)) {
         return false;
     }
-    emit_differences(call, reader, reader.version);
-    if (catalog_of(call)->stamp.version != reader.version) {
-        emit(call, &(struct catalog_item){.database = 0}, reader.version);
+    uint32_t index = 0;
+    for (struct catalog_item wanted; catalog_read(&serialized, &wanted); index++) {
+        if (!remove_up_to(call, index, &wanted)) {
+            catalog_emit(call, &wanted);
+        }
     }
-    return true;
-}
-
-bool catalog_emit_replacement(struct call *call, struct span serialized) {
-    if (!fits(call, serialized)) {
-        return false;
+    while (catalog_of(call)->count > index) {
+        emit_removal(call, index);
     }
-    emit_differences(call, catalog_reader_of(serialized), next_version(call));
     return true;
 }

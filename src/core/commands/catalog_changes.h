@@ -1,7 +1,7 @@
 /* Catalog changes: emits the effects that change the index catalog (core/store/index_catalog.h).
  *
- * The caller has all stores, may write, and has checked that FEATURES_SEARCH can be written. That
- * holds whenever the catalog has a definition. The call needs only its environment.
+ * All workers are stopped. The caller may write, and has checked that FEATURES_SEARCH can be
+ * written before it adds a definition. The call needs only its environment.
  */
 #ifndef TARN_COMMANDS_CATALOG_CHANGES_H
 #define TARN_COMMANDS_CATALOG_CHANGES_H
@@ -9,10 +9,16 @@
 #include "core/commands/call.h"
 #include "core/store/index_catalog.h"
 
+/* Returns the definition that an index_change sets or removes. */
+static inline struct catalog_item effect_catalog_item(const struct effect *effect) {
+    return (struct catalog_item){
+        .database = (uint32_t)effect->number, .name = effect->field, .source = effect->value};
+}
+
 /* Whether this node's shard decides on definitions: it has no cluster, or it owns SLOT_ANCHOR. */
 bool catalog_is_decided_here(const struct keyspace *keyspace);
 
-/* Adds a definition, or removes it if the item has no source. In a cluster, raises the version. */
+/* Adds a definition, or removes it if the item has no source. */
 void catalog_emit(struct call *call, const struct catalog_item *item);
 /* Removes the definitions of a database that is flushed, if this shard decides. Other shards keep
  * theirs until they adopt the result. */
@@ -20,11 +26,8 @@ void catalog_emit_flush(struct call *call, uint32_t database);
 /* Emits a database_swap, and exchanges the definitions of its databases if this shard decides. */
 void catalog_emit_swap(struct call *call, const struct effect *swap);
 
-/* Makes the catalog equal to a serialized one, including its version. Emits nothing if they are
- * equal. Returns false, and changes nothing, if the bytes are invalid or name a database that this
- * node does not have. */
+/* Makes the catalog equal to a serialized one. Emits nothing if they are equal. Returns false, and
+ * changes nothing, if the bytes are invalid or name a database that this node does not have. */
 bool catalog_emit_adoption(struct call *call, struct span serialized);
-/* The same, but as this node's own change: the version is raised instead of copied. */
-bool catalog_emit_replacement(struct call *call, struct span serialized);
 
 #endif

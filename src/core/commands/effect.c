@@ -2,6 +2,7 @@
 
 #include "base/buffer.h"
 #include "core/commands/bloom/bloom_effects.h"
+#include "core/commands/catalog_changes.h"
 #include "core/commands/collection_effects.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/json/json_effects.h"
@@ -15,7 +16,6 @@
 #include "core/store/compression/compression_visits.h"
 #include "core/store/features.h"
 #include "core/store/image/cut.h"
-#include "core/store/index_catalog.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/shadow_cache.h"
 #include "core/store/slot_memory.h"
@@ -556,9 +556,7 @@ static const struct effect_kind_row kind_rows[] = {
     [EFFECT_INDEX_CHANGE] = {.name = "index_change",
                              .features = FEATURES_SEARCH,
                              .parts = EFFECT_PART_FIELD | EFFECT_PART_VALUE | EFFECT_PART_NUMBER,
-                             .is_value = catalog_change_is_valid,
-                             .write_commands = log_export_index_change,
-                             .write_text = log_export_index_text},
+                             .write_commands = log_export_index_change},
 };
 _Static_assert(sizeof(kind_rows) / sizeof(kind_rows[0]) == EFFECT_KINDS, "every kind has a row");
 _Static_assert(EFFECT_KINDS <= UINT8_MAX + 1, "a kind fits its byte in the log");
@@ -829,8 +827,8 @@ uint64_t effect_apply_to_database(struct store *store, const struct effect *effe
     }
     if (effect->kind == EFFECT_INDEX_CHANGE) {
         if (store_owns(store, 0) && store->catalog != NULL) {
-            index_catalog_change(store->catalog, (uint32_t)effect->number, effect->field,
-                                 effect->value);
+            const struct catalog_item item = effect_catalog_item(effect);
+            index_catalog_change(store->catalog, &item);
         }
         return 0;
     }

@@ -7,7 +7,6 @@
 #include "base/protocol/resp_command.h"
 #include "core/commands/note.h"
 #include "core/store/entry.h"
-#include "core/store/index_catalog.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/sorted_set/sorted_value.h"
@@ -187,7 +186,7 @@ static bool split_source(struct span source, int64_t *count, struct span *elemen
 }
 
 void log_export_index_change(const struct effect_record *record, struct buffer *commands) {
-    const struct span source = catalog_change_source(record->effect.value);
+    const struct span source = record->effect.value;
     struct span elements = span_of("", 0);
     int64_t count = 0;
     if (source.length == 0 || split_source(source, &count, &elements)) {
@@ -228,8 +227,7 @@ void log_export_commands(struct log_export *export, const struct effect_record *
         return;
     }
     /* A Redis replica may lack the search module, and would stop at an unknown command. */
-    if (effect->kind == EFFECT_INDEX_CHANGE &&
-        (export->has_messages || effect->field.length == 0)) {
+    if (effect->kind == EFFECT_INDEX_CHANGE && export->has_messages) {
         return;
     }
     if (effect->kind == EFFECT_DATABASE_FLUSH || effect->kind == EFFECT_INDEX_CHANGE) {
@@ -254,18 +252,6 @@ void log_export_part(struct buffer *text, const char *name, struct span bytes) {
     option_quote(span_of(bytes.bytes, shown), text);
     if (shown < bytes.length) {
         buffer_format(text, "...(%zu bytes)", bytes.length);
-    }
-}
-
-void log_export_index_text(const struct effect_record *record, struct buffer *text) {
-    const struct catalog_reader change = catalog_reader_of(record->effect.value);
-    buffer_format(text, " db=%lld", (long long)record->effect.number);
-    log_export_part(text, "name", record->effect.field);
-    buffer_format(text, " version=%llu", (unsigned long long)change.version);
-    if (change.rest.length > 0) {
-        log_export_part(text, "definition", change.rest);
-    } else if (record->effect.field.length > 0) {
-        buffer_append_string(text, " dropped");
     }
 }
 

@@ -44,7 +44,5 @@ void log_export_part(struct buffer *text, const char *name, struct span bytes);
 /* For the rows of record_put and record_delete: appends the record's fields, or its bytes if it has
  * no form of core/transactions/promise.h. */
 void log_export_record_text(const struct effect_record *record, struct buffer *text);
-/* For the row of index_change: appends the database, the name, the version and the source. */
-void log_export_index_text(const struct effect_record *record, struct buffer *text);
 
 #endif

@@ -17,57 +17,35 @@ static uint64_t item_digest(const struct catalog_item *item) {
     return hash_bytes(item->source, hash_bytes(item->name, item->database));
 }
 
-struct catalog_reader catalog_reader_of(struct span serialized) {
-    struct catalog_reader reader = {.rest = serialized};
-    varint_read(&reader.rest, &reader.version);
-    return reader;
-}
-
-bool catalog_read(struct catalog_reader *reader, struct catalog_item *item) {
-    struct span rest = reader->rest;
+bool catalog_read(struct span *serialized, struct catalog_item *item) {
+    struct span rest = *serialized;
     uint64_t database;
     if (!varint_read(&rest, &database) || database >= STORE_DATABASES_MAX ||
         !varint_read_span(&rest, &item->name) || !varint_read_span(&rest, &item->source)) {
         return false;
     }
     item->database = (uint32_t)database;
-    reader->rest = rest;
+    *serialized = rest;
     return true;
 }
 
 bool catalog_is_valid(struct span serialized) {
-    struct catalog_reader reader = catalog_reader_of(serialized);
     struct catalog_item previous = {.name = span_of("", 0)};
-    struct catalog_item item;
-    if (serialized.length > 0 && reader.rest.length == serialized.length) {
-        return false;
-    }
-    while (catalog_read(&reader, &item)) {
+    for (struct catalog_item item; catalog_read(&serialized, &item); previous = item) {
         if (item.name.length == 0 || item.source.length == 0 ||
             catalog_item_compare(&previous, &item) >= 0) {
             return false;
         }
-        previous = item;
     }
-    return reader.rest.length == 0;
+    return serialized.length == 0;
 }
 
-struct catalog_stamp catalog_stamp_of(struct span serialized) {
-    struct catalog_reader reader = catalog_reader_of(serialized);
-    struct catalog_stamp stamp = {.version = reader.version};
-    for (struct catalog_item item; catalog_read(&reader, &item);) {
-        stamp.digest += item_digest(&item);
+uint64_t catalog_digest_of(struct span serialized) {
+    uint64_t digest = 0;
+    for (struct catalog_item item; catalog_read(&serialized, &item);) {
+        digest += item_digest(&item);
     }
-    return stamp;
-}
-
-bool catalog_change_is_valid(struct span value) {
-    uint64_t version;
-    return varint_read(&value, &version);
-}
-
-struct span catalog_change_source(struct span value) {
-    return catalog_reader_of(value).rest;
+    return digest;
 }
 
 /* ---- entries ---- */
@@ -110,7 +88,7 @@ static void insert_at(struct index_catalog *catalog, uint32_t index,
     catalog->entries[index] = entry;
     catalog->count++;
     catalog->bytes += bytes;
-    catalog->stamp.digest += item_digest(item);
+    atomic_fetch_add(&catalog->digest, item_digest(item));
 }
 
 static void remove_at(struct index_catalog *catalog, uint32_t index) {
@@ -119,7 +97,7 @@ static void remove_at(struct index_catalog *catalog, uint32_t index) {
     memmove(&catalog->entries[index], &catalog->entries[index + 1],
             (catalog->count - index) * sizeof(struct catalog_entry *));
     catalog->bytes -= entry->item.name.length + entry->item.source.length;
-    catalog->stamp.digest -= item_digest(&entry->item);
+    atomic_fetch_sub(&catalog->digest, item_digest(&entry->item));
     if (entry->parsed != NULL) {
         entry->release(entry->parsed);
     }
@@ -130,7 +108,7 @@ static void remove_all(struct index_catalog *catalog) {
     while (catalog->count > 0) {
         remove_at(catalog, catalog->count - 1);
     }
-    ASSERT(catalog->bytes == 0 && catalog->stamp.digest == 0);
+    ASSERT(catalog->bytes == 0 && atomic_load(&catalog->digest) == 0);
 }
 
 /* ---- the catalog ---- */
@@ -156,19 +134,9 @@ const struct catalog_item *index_catalog_find(const struct index_catalog *catalo
     return is_at(catalog, index, &wanted) ? &catalog->entries[index]->item : NULL;
 }
 
-struct catalog_stamp index_catalog_stamp(struct index_catalog *catalog) {
+uint64_t index_catalog_write(struct index_catalog *catalog, struct buffer *serialized) {
     mutex_lock(&catalog->mutex);
-    const struct catalog_stamp stamp = catalog->stamp;
-    mutex_unlock(&catalog->mutex);
-    return stamp;
-}
-
-struct catalog_stamp index_catalog_write(struct index_catalog *catalog, struct buffer *serialized) {
-    mutex_lock(&catalog->mutex);
-    const struct catalog_stamp stamp = catalog->stamp;
-    if (stamp.version != 0 || catalog->count != 0) {
-        varint_append(serialized, stamp.version);
-    }
+    const uint64_t digest = atomic_load(&catalog->digest);
     for (uint32_t i = 0; i < catalog->count; i++) {
         const struct catalog_item *item = &catalog->entries[i]->item;
         varint_append(serialized, item->database);
@@ -178,36 +146,29 @@ struct catalog_stamp index_catalog_write(struct index_catalog *catalog, struct b
         buffer_append_span(serialized, item->source);
     }
     mutex_unlock(&catalog->mutex);
-    return stamp;
+    return digest;
 }
 
-void index_catalog_change(struct index_catalog *catalog, uint32_t database, struct span name,
-                          struct span value) {
-    ASSERT(catalog_change_is_valid(value));
-    const struct catalog_reader change = catalog_reader_of(value);
-    const struct catalog_item item = {.database = database, .name = name, .source = change.rest};
+void index_catalog_change(struct index_catalog *catalog, const struct catalog_item *item) {
     mutex_lock(&catalog->mutex);
-    const uint32_t index = index_of(catalog, &item);
-    if (is_at(catalog, index, &item)) {
+    const uint32_t index = index_of(catalog, item);
+    if (is_at(catalog, index, item)) {
         remove_at(catalog, index);
     }
-    if (name.length > 0 && item.source.length > 0) {
-        insert_at(catalog, index, &item);
+    if (item->name.length > 0 && item->source.length > 0) {
+        insert_at(catalog, index, item);
     }
-    catalog->stamp.version = change.version;
-    atomic_fetch_add(&catalog->changes, 1);
+    atomic_fetch_add(&catalog->version, 1);
     mutex_unlock(&catalog->mutex);
 }
 
 void index_catalog_load(struct index_catalog *catalog, struct span serialized) {
     ASSERT(catalog_is_valid(serialized));
-    struct catalog_reader reader = catalog_reader_of(serialized);
     mutex_lock(&catalog->mutex);
     remove_all(catalog);
-    for (struct catalog_item item; catalog_read(&reader, &item);) {
+    for (struct catalog_item item; catalog_read(&serialized, &item);) {
         insert_at(catalog, catalog->count, &item);
     }
-    catalog->stamp.version = reader.version;
-    atomic_fetch_add(&catalog->changes, 1);
+    atomic_fetch_add(&catalog->version, 1);
     mutex_unlock(&catalog->mutex);
 }

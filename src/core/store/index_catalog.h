@@ -7,15 +7,12 @@
  *     slot's image carries it.
  *  2. The only effect that changes it is index_change, which sets or removes one definition. A
  *     flush or swap emits such effects, too. So a replay may begin before the image's position.
- *  3. In a cluster, only the shard of SLOT_ANCHOR makes changes of its own, and each one raises the
- *     version. The other shards adopt its catalog with the version. Without a cluster, the version
- *     is 0. After a failover or a restore the version may repeat; the digest tells equality.
+ *  3. In a cluster, only the shard of SLOT_ANCHOR makes changes of its own. The other shards adopt
+ *     its catalog whenever their digest differs.
  *
- * The serialized form is empty for version 0 without definitions. Otherwise it is the version, and
- * then for each definition the database, the name and the source, sorted by database and name.
- * Numbers are varints, and strings have a varint length. The value of index_change is a varint of
- * the new version, followed by the source. Without a source the definition is removed; without a
- * name only the version changes.
+ * The serialized form has the database, the name and the source of each definition, sorted by
+ * database and name. The database is a varint, and the strings have a varint length. The value of
+ * an index_change is the source, or empty to remove the definition.
  *
  * Thread: a function needs the store of slot 0, unless it says otherwise.
  */
@@ -49,19 +46,16 @@ struct catalog_entry {
     char bytes[];
 };
 
-struct catalog_stamp {
-    uint64_t version;
-    uint64_t digest; /* of the definitions, and the same on every node; 0 if there are none */
-};
-
 struct index_catalog {
     struct mutex mutex; /* held for each change, and by readers without the store of slot 0 */
     struct catalog_entry **entries; /* sorted by database and name */
     uint32_t count;
     size_t bytes; /* of names and sources */
-    struct catalog_stamp stamp;
-    atomic_uint_least64_t changes; /* counts the changes on this node; any thread may read it */
-    /* By store: the value of `changes` that its indexes follow. It belongs to that store. */
+    /* Any thread may read these two. The version grows with each change, and means nothing on
+     * another node. The digest is equal for equal definitions, and 0 if there are none. */
+    atomic_uint_least64_t version;
+    atomic_uint_least64_t digest;
+    /* By store: the version that its indexes follow. The element belongs to that store. */
     uint64_t followed[KEYSPACE_STORES_MAX];
     struct buffer incoming; /* the serialized form from an image that will replace slot 0 */
 };
@@ -76,37 +70,23 @@ static inline struct index_catalog *keyspace_catalog(const struct keyspace *keys
 /* Returns the definition with this name, or NULL. */
 const struct catalog_item *index_catalog_find(const struct index_catalog *catalog,
                                               uint32_t database, struct span name);
-/* Any thread. */
-struct catalog_stamp index_catalog_stamp(struct index_catalog *catalog);
-/* Appends the serialized form, and returns its stamp. Any thread, but one without the store of
+/* Appends the serialized form, and returns its digest. Any thread, but one without the store of
  * slot 0 may see the state between two effects of a command. */
-struct catalog_stamp index_catalog_write(struct index_catalog *catalog, struct buffer *serialized);
+uint64_t index_catalog_write(struct index_catalog *catalog, struct buffer *serialized);
 
-/* Applies an index_change with this value, which must be valid. */
-void index_catalog_change(struct index_catalog *catalog, uint32_t database, struct span name,
-                          struct span value);
+/* Applies an index_change: sets the definition, or removes it if the item has no source. */
+void index_catalog_change(struct index_catalog *catalog, const struct catalog_item *item);
 /* Replaces the content with a valid serialized form. For loading an image. */
 void index_catalog_load(struct index_catalog *catalog, struct span serialized);
 
-/* ---- the serialized form and the effect's value; any thread ---- */
-
-struct catalog_reader {
-    struct span rest;
-    uint64_t version;
-};
+/* ---- the serialized form; any thread ---- */
 
 /* Checks bytes from outside, including the order of the definitions. */
 bool catalog_is_valid(struct span serialized);
-/* Returns the stamp of a valid serialized form. */
-struct catalog_stamp catalog_stamp_of(struct span serialized);
-struct catalog_reader catalog_reader_of(struct span serialized);
-/* Reads the next definition. Returns false at the end. */
-bool catalog_read(struct catalog_reader *reader, struct catalog_item *item);
+uint64_t catalog_digest_of(struct span serialized);
+/* Takes a definition from the front of the bytes. Returns false if there is none. */
+bool catalog_read(struct span *serialized, struct catalog_item *item);
 /* Orders definitions by database and name. */
 int catalog_item_compare(const struct catalog_item *one, const struct catalog_item *other);
-
-bool catalog_change_is_valid(struct span value);
-/* Returns the source in the value of an index_change. It is empty for a removal. */
-struct span catalog_change_source(struct span value);
 
 #endif

@@ -88,8 +88,9 @@ bool loading_module(struct loading *loading, const struct span *arguments, size_
         buffer_append_string(reason, LDAP_REFUSAL);
         return false;
     }
-    loading_note(loading, "The module", span_of_string(module),
-                 "is not loaded: Tarn cannot load modules. JSON and Bloom filters are built in");
+    loading_note(
+        loading, "The module", span_of_string(module),
+        "is not loaded: Tarn cannot load modules. JSON, Bloom filters and search are built in");
     return true;
 }
 

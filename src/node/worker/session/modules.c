@@ -9,7 +9,7 @@
 static const struct module {
     const char *name;
     const char *group; /* in the rows of its commands */
-} modules[] = {{"ReJSON", "json"}, {"bf", "bf"}};
+} modules[] = {{"ReJSON", "json"}, {"bf", "bf"}, {"search", "search"}};
 
 void modules_reply(struct reply *reply) {
     reply_array(reply, MODULES_COUNT);
