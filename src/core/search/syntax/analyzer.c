@@ -69,7 +69,12 @@ bool analyzer_next_word(struct analyzer *analyzer, const struct index_definition
 }
 
 struct span analyzer_stem(struct analyzer *analyzer, struct span word) {
-    if (word.length < ANALYZER_STEMMED_BYTES_MIN || word.length > ANALYZER_STEMMED_BYTES_MAX) {
+    return word.length < ANALYZER_STEMMED_BYTES_MIN ? word
+                                                    : analyzer_stem_query_word(analyzer, word);
+}
+
+struct span analyzer_stem_query_word(struct analyzer *analyzer, struct span word) {
+    if (word.length == 0 || word.length > ANALYZER_STEMMED_BYTES_MAX) {
         return word;
     }
     /* The library fails only if the machine has no memory left. */

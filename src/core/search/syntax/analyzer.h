@@ -11,7 +11,7 @@
 
 #include "core/search/syntax/index_definition.h"
 
-/* Shorter and longer words are their own stems. The minimum is RediSearch's. */
+/* Shorter and longer words of documents are their own stems. The minimum is RediSearch's. */
 #define ANALYZER_STEMMED_BYTES_MIN 4
 #define ANALYZER_STEMMED_BYTES_MAX 256
 
@@ -33,6 +33,8 @@ bool analyzer_next_word(struct analyzer *analyzer, const struct index_definition
                         struct span *text, struct span *word);
 /* Returns the stem of a case-folded word. That may be the word itself. */
 struct span analyzer_stem(struct analyzer *analyzer, struct span word);
+/* The same for a word in a query, which is stemmed however short it is: "cry" finds "cries". */
+struct span analyzer_stem_query_word(struct analyzer *analyzer, struct span word);
 /* Takes the next tag from the front of a field's value, case folded unless the field is case
  * sensitive, and trimmed if it has a separator. Empty tags are skipped. Returns false at the end of
  * the value. */

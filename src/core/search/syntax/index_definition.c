@@ -138,7 +138,7 @@ static bool parse_key_type(struct reader *reader) {
     }
     reader->definition->is_on_json = span_is(type, "JSON");
     return reader->definition->is_on_json || span_is(type, "HASH") ||
-           syntax_error(reader->error, "Invalid rule type");
+           syntax_error(reader->error, "Invalid rule type: %.*s", SYNTAX_SHOWN(type));
 }
 
 static bool parse_prefixes(struct reader *reader) {
@@ -201,6 +201,14 @@ static bool parse_language(struct reader *reader) {
                          SYNTAX_SHOWN(language)));
 }
 
+static bool parse_score(struct reader *reader) {
+    double *score = &reader->definition->score;
+    struct span text;
+    return take_value(reader, "SCORE", &text) &&
+           ((number_parse_double(text, score) && *score >= 0 && *score <= 1) ||
+            syntax_error(reader->error, "Invalid score"));
+}
+
 static bool parse_index_option(struct reader *reader) {
     if (take_keyword(reader, "ON")) {
         return parse_key_type(reader);
@@ -215,8 +223,7 @@ static bool parse_index_option(struct reader *reader) {
         return parse_language(reader);
     }
     if (take_keyword(reader, "SCORE")) {
-        return take_double(reader, "SCORE", &reader->definition->score) &&
-               (reader->definition->score <= 1 || syntax_error(reader->error, "Invalid score"));
+        return parse_score(reader);
     }
     /* These two only save memory or lift a limit in RediSearch. */
     if (take_keyword(reader, "NOHL") || take_keyword(reader, "MAXTEXTFIELDS")) {
@@ -278,7 +285,7 @@ static bool parse_vector_option(struct reader *reader, struct vector_options *op
     const bool is_hnsw = field->vector.is_approximate;
     const struct span name = take(reader);
     char option[64];
-    snprintf(option, sizeof(option), "vector similarity %s index %.*s", options->algorithm,
+    snprintf(option, sizeof(option), "vector similarity %s index `%.*s`", options->algorithm,
              SYNTAX_SHOWN(name));
     uint64_t unused;
     if (span_is(name, "TYPE")) {
@@ -338,7 +345,7 @@ static bool parse_vector(struct reader *reader, struct index_field *field) {
     if (count % 2 != 0) {
         return syntax_error(reader->error,
                             "Bad number of arguments for vector similarity index: got %" PRIu64
-                            " but expected even number (as algorithm parameters should be "
+                            " but expected even number as algorithm parameters (should be "
                             "submitted as named arguments)",
                             count);
     }
@@ -364,6 +371,14 @@ static bool parse_vector(struct reader *reader, struct index_field *field) {
 
 /* ---- fields ---- */
 
+/* Takes the keyword, unless it is the name of the next field, as in "weight NUMERIC". */
+static bool take_valued_option(struct reader *reader, const char *keyword) {
+    static const char *const after_name[] = {"AS", "TAG", "TEXT", "NUMERIC", "VECTOR", NULL};
+    struct reader ahead = *reader;
+    return take_keyword(&ahead, keyword) && peek_any(&ahead, after_name) == NULL &&
+           take_keyword(reader, keyword);
+}
+
 static bool parse_separator(struct reader *reader, struct index_field *field) {
     if (reader->left == 0) {
         return syntax_error(reader->error, "SEPARATOR requires an argument");
@@ -383,11 +398,11 @@ static bool parse_field_options(struct reader *reader, struct index_field *field
     const bool is_text = field->type == INDEX_TEXT;
     const bool is_vector = field->type == INDEX_VECTOR;
     for (bool is_valid = true; is_valid;) {
-        if (is_tag && take_keyword(reader, "SEPARATOR")) {
+        if (is_tag && take_valued_option(reader, "SEPARATOR")) {
             is_valid = parse_separator(reader, field);
         } else if (is_tag && take_keyword(reader, "CASESENSITIVE")) {
             field->is_case_sensitive = true;
-        } else if (is_text && take_keyword(reader, "WEIGHT")) {
+        } else if (is_text && take_valued_option(reader, "WEIGHT")) {
             is_valid = take_double(reader, "weight", &field->weight);
         } else if (is_text && take_keyword(reader, "NOSTEM")) {
             field->has_no_stems = true;
@@ -451,6 +466,35 @@ static bool compile_path(struct reader *reader, struct index_field *field) {
                         SYNTAX_SHOWN(reader->definition->name));
 }
 
+/* Returns how many fields have a name that sorts before this one. */
+static uint32_t rank_of_name(const struct index_definition *definition, struct span name) {
+    uint32_t low = 0;
+    for (uint32_t high = definition->fields_count; low < high;) {
+        const uint32_t middle = (low + high) / 2;
+        if (span_compare(definition->fields[definition->fields_by_name[middle]].name, name) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static struct index_field *add_field(struct index_definition *definition,
+                                     struct index_field field) {
+    const uint32_t rank = rank_of_name(definition, field.name);
+    const uint32_t position = definition->fields_count++;
+    definition->fields =
+        memory_realloc(definition->fields, definition->fields_count * sizeof(field));
+    definition->fields[position] = field;
+    uint16_t *by_name =
+        memory_realloc(definition->fields_by_name, definition->fields_count * sizeof(uint16_t));
+    memmove(by_name + rank + 1, by_name + rank, (position - rank) * sizeof(uint16_t));
+    by_name[rank] = (uint16_t)position;
+    definition->fields_by_name = by_name;
+    return &definition->fields[position];
+}
+
 static bool parse_field(struct reader *reader) {
     struct index_definition *definition = reader->definition;
     if (definition->fields_count == INDEX_FIELDS_MAX) {
@@ -464,13 +508,14 @@ static bool parse_field(struct reader *reader) {
         }
         name = take(reader);
     }
+    if (name.length == 0) {
+        return syntax_error(reader->error, "Field name cannot be empty");
+    }
     if (index_definition_field(definition, name) != NULL) {
         return syntax_error(reader->error, "Duplicate field in schema - %.*s", SYNTAX_SHOWN(name));
     }
-    definition->fields = memory_realloc(definition->fields, (definition->fields_count + 1) *
-                                                                sizeof(struct index_field));
-    struct index_field *field = &definition->fields[definition->fields_count++];
-    *field = (struct index_field){.identifier = identifier, .name = name};
+    struct index_field *field =
+        add_field(definition, (struct index_field){.identifier = identifier, .name = name});
     if (!parse_field_type(reader, field) || !parse_field_options(reader, field)) {
         return false;
     }
@@ -597,6 +642,7 @@ void index_definition_release(struct index_definition *definition) {
         }
     }
     memory_free(definition->fields);
+    memory_free(definition->fields_by_name);
     memory_free(definition->prefixes);
     free_stop_words(definition);
     memory_free(definition);
@@ -621,10 +667,10 @@ bool index_definition_is_stop_word(const struct index_definition *definition, st
 
 const struct index_field *index_definition_field(const struct index_definition *definition,
                                                  struct span name) {
-    for (uint32_t i = 0; i < definition->fields_count; i++) {
-        if (span_equal(definition->fields[i].name, name)) {
-            return &definition->fields[i];
-        }
+    const uint32_t rank = rank_of_name(definition, name);
+    if (rank == definition->fields_count) {
+        return NULL;
     }
-    return NULL;
+    const struct index_field *field = &definition->fields[definition->fields_by_name[rank]];
+    return span_equal(field->name, name) ? field : NULL;
 }

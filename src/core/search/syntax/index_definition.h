@@ -66,6 +66,7 @@ struct index_definition {
     uint32_t stop_words_count;
     struct index_field *fields;
     uint32_t fields_count;
+    uint16_t *fields_by_name;      /* positions in `fields`, sorted by name */
     struct buffer stop_word_bytes; /* the memory of the index's own stop words */
 };
 

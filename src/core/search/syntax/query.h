@@ -5,6 +5,18 @@
  *
  *   @color:{red|blue} -@price:[0 10]      TAG red, TAG blue, OR 2, RANGE 0 10, NOT 1, AND 2
  *
+ * The dialects differ in how far operators reach. Dialect 1 has no parameters, comparisons or vector
+ * clauses. Later dialects are parsed like dialect 2.
+ *
+ *   QUERY          DIALECT 1        DIALECT 2
+ *   (a) (b) | c    a (b | c)        (a b) | c
+ *   a b | c        (a b) | c        (a b) | c
+ *   -a b           -(a b)           (-a) b
+ *   @t:a b | c     @t:(a b | c)     ((@t:a) b) | c
+ *
+ * Stop words are dropped, and so is an operator that loses all its operands. As in RediSearch 2, a
+ * condition on an unknown field, or on a field of another type, matches nothing.
+ *
  * A query has at most one vector clause, which applies to the documents that pass the filter.
  * Parameters are substituted as values after the query string has been split into tokens.
  */
@@ -13,9 +25,11 @@
 
 #include "core/search/syntax/analyzer.h"
 
+/* The limit for the query string, and also for the sum of the parameters that replace its names. */
 #define QUERY_BYTES_MAX ((size_t)4 * 1024 * 1024)
 #define QUERY_NODES_MAX 131072
-#define QUERY_NESTING_MAX 128
+/* The limit for open parentheses, negations and field names. */
+#define QUERY_NESTING_MAX 256
 
 enum query_operator {
     QUERY_ALL,
@@ -36,7 +50,7 @@ struct query_node {
     enum query_operator op;
     uint32_t operands_count;
     uint32_t subtree_count; /* the nodes of the subtree that ends here, including this one */
-    /* Positions in the definition's fields: one for TAG and RANGE, any number for WORD. */
+    /* Positions in the definition's fields: one for TAG and RANGE, at least one for WORD. They ascend. */
     const uint16_t *fields;
     uint32_t fields_count;
     /* TAG and WORD, in the form that the analyzer gives. */
@@ -63,6 +77,7 @@ struct query {
     struct query_node *nodes;
     uint32_t nodes_count; /* at least 1 */
     struct vector_clause vector;
+    struct query_block *blocks; /* the memory that the nodes and the vector clause point to */
 };
 
 struct query_source {
