@@ -104,7 +104,8 @@ static void print_libraries(struct report *report) {
     }
 }
 
-/* Names the flushes and swaps. Repeating them would affect data that was written since. */
+/* Names the flushes, swaps and changes of search indexes. Repeating them would affect data that was
+ * written since. */
 static void print_database_changes(struct report *report) {
     const struct diverged_changes *changes = report->plan->changes;
     for (size_t i = 0; i < changes->changes_count; i++) {
@@ -124,6 +125,11 @@ static void print_database_changes(struct report *report) {
             buffer_append_string(
                 &report->line,
                 "FUNCTION FLUSH: only libraries named in the divergence files are deleted");
+        } else if (effect.kind == EFFECT_INDEX_CHANGE) {
+            buffer_format(&report->line, "database=%" PRIu64 " index=", number);
+            option_quote(effect.field, &report->line);
+            buffer_format(&report->line, " was %s: this is not replayed; check FT._LIST",
+                          effect.value.length > 0 ? "created" : "dropped");
         } else {
             continue;
         }

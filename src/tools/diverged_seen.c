@@ -196,7 +196,7 @@ static void see_record(const struct sighting *sighting) {
         if (!sighting->frame->is_elsewhere) {
             diverged_libraries_seen(&changes->libraries, effect, sighting->frame->time_ms);
         }
-    } else if (effect_changes_data(effect->kind)) {
+    } else if (effect_changes_data(effect->kind) && effect->kind != EFFECT_INDEX_CHANGE) {
         see_key(sighting, diverged_find(changes, record->database, record->key));
         if (effect->kind == EFFECT_KEY_MOVE) {
             see_key(sighting, diverged_find(changes, (uint32_t)number, effect->field));

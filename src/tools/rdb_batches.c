@@ -6,6 +6,7 @@
 #include "base/numbers.h"
 #include "base/protocol/resp_command.h"
 #include "core/snapshot/rdb_reader.h"
+#include "core/store/index_catalog.h"
 #include "core/store/libraries.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/slot.h"
@@ -240,6 +241,20 @@ static void take_library(void *context, struct span source) {
     batches->functions.count++;
 }
 
+/* Prints the definitions of search indexes, if the auxiliary field has them. */
+static void take_field(void *context, struct span name, struct span value) {
+    const struct batches *batches = context;
+    if (batches->only_counts || !span_is(name, CATALOG_RDB_FIELD)) {
+        return;
+    }
+    for (struct catalog_item item; catalog_read(&value, &item);) {
+        printf("index %" PRIu32 " 0 %zu 0 %zu\n", item.database, item.name.length,
+               item.name.length + item.source.length);
+        fwrite(item.name.bytes, 1, item.name.length, stdout);
+        fwrite(item.source.bytes, 1, item.source.length, stdout);
+    }
+}
+
 static bool read_groups(struct batches *batches) {
     for (size_t slot = 0; slot < SLOTS; slot++) {
         char line[NUMBER_TEXT_BYTES_MAX];
@@ -264,6 +279,7 @@ static bool read_groups(struct batches *batches) {
 static enum rdb_read_status read_file(struct batches *batches, FILE *file, const char *path) {
     const struct rdb_observer observer = {
         .context = batches,
+        .field = take_field,
         .key = take_key,
         .functions = take_library,
         .skipped = batches->skips_unsupported ? &batches->skipped : NULL,

@@ -5,6 +5,7 @@
  *
  *   keys DATABASE GROUP COUNT KEYS BYTES   COUNT commands in RESP, which make KEYS keys of GROUP
  *   functions 0 0 COUNT 0 BYTES            the payload for FUNCTION RESTORE, with COUNT libraries
+ *   index DATABASE 0 NAME 0 BYTES          a search index: NAME bytes of its name, then its source
  *
  * A key becomes a RESTORE. With --set, small strings become SET, MSET or MSETNX, which cost less.
  * Keys that have expired and empty collections are left out, as by a server that loads the file.

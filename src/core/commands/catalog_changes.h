@@ -9,10 +9,11 @@
 #include "core/commands/call.h"
 #include "core/store/index_catalog.h"
 
-/* Returns the definition that an index_change sets or removes. */
-static inline struct catalog_item effect_catalog_item(const struct effect *effect) {
-    return (struct catalog_item){
-        .database = (uint32_t)effect->number, .name = effect->field, .source = effect->value};
+/* Applies an index_change. This needs no stop, only the right to change that catalog. */
+static inline void catalog_apply(struct index_catalog *catalog, const struct effect *effect) {
+    index_catalog_change(catalog, &(struct catalog_item){.database = (uint32_t)effect->number,
+                                                         .name = effect->field,
+                                                         .source = effect->value});
 }
 
 /* Whether this node's shard decides on definitions: it has no cluster, or it owns SLOT_ANCHOR. */

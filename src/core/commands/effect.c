@@ -827,8 +827,7 @@ uint64_t effect_apply_to_database(struct store *store, const struct effect *effe
     }
     if (effect->kind == EFFECT_INDEX_CHANGE) {
         if (store_owns(store, 0) && store->catalog != NULL) {
-            const struct catalog_item item = effect_catalog_item(effect);
-            index_catalog_change(store->catalog, &item);
+            catalog_apply(store->catalog, effect);
         }
         return 0;
     }

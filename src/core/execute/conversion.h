@@ -34,6 +34,7 @@ struct conversion_plan {
     struct skipped *skipped; /* as in struct import_plan */
     bool compresses;
     bool without_checksum;       /* an RDB file */
+    bool without_indexes;        /* an RDB file */
     bool is_for_valkey;          /* an RDB file */
     bool drops_cache;            /* an RDB file that is not read soon leaves the page cache */
     int64_t key_delay_us;        /* at each of its keys; for tests */

@@ -7,6 +7,7 @@
 
 #include "base/memory.h"
 #include "base/paging.h"
+#include "core/store/index_catalog.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -23,6 +24,7 @@ struct conversion {
     uint64_t keys;        /* of the images, so far */
     unsigned rdb_version; /* that the images need */
     struct libraries libraries;
+    struct index_catalog *catalog;
 };
 
 static void name_temporary(const struct conversion_plan *plan, const char *suffix, char *name) {
@@ -70,6 +72,9 @@ static bool write_images(struct conversion *conversion, uint32_t index, struct s
         if (written != RDB_RECORDS_DONE) {
             return written == RDB_RECORDS_DAMAGED && damaged(conversion, index);
         }
+    }
+    if (images.catalog.length > 0) {
+        index_catalog_load(conversion->catalog, images.catalog);
     }
     return status == IMAGE_END || damaged(conversion, index);
 }
@@ -128,6 +133,7 @@ static bool write_snapshot(struct conversion *conversion) {
         .reader = conversion->reader,
         .output = &conversion->output,
         .libraries = &conversion->libraries,
+        .catalog = conversion->catalog,
         .report = conversion->report,
     });
     if (conversion->merge == NULL) {
@@ -160,6 +166,16 @@ static void write_libraries(struct conversion *conversion) {
     libraries_clear(&conversion->libraries);
 }
 
+/* The definitions follow the keys, because the embedded WAL may change them. */
+static void write_catalog(const struct conversion *conversion) {
+    struct buffer serialized = BUFFER_EMPTY;
+    index_catalog_write(conversion->catalog, &serialized);
+    if (serialized.length > 0 && !conversion->output.plan->without_indexes) {
+        rdb_writer_field(conversion->output.writer, CATALOG_RDB_FIELD, buffer_span(&serialized));
+    }
+    buffer_free(&serialized);
+}
+
 /* *error: it is a disk's that the keys are not all written. */
 static bool write_keys(const struct conversion_plan *plan, struct snapshot_reader *reader,
                        struct rdb_writer *writer, int *error, uint64_t *keys,
@@ -171,8 +187,11 @@ static bool write_keys(const struct conversion_plan *plan, struct snapshot_reade
     store_tick(conversion.output.clock, plan->now_ms);
     conversion.rdb_version = snapshot_sizes_read(reader, &conversion.output.sizes);
     libraries_init(&conversion.libraries);
+    conversion.catalog = index_catalog_new();
     bool is_done = write_snapshot(&conversion);
     write_libraries(&conversion);
+    write_catalog(&conversion);
+    index_catalog_free(conversion.catalog);
     buffer_free(&conversion.output.sizes);
     *error = conversion.output.lacks_room ? -ENOSPC : conversion.output.error;
     store_free(conversion.output.clock);

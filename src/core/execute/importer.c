@@ -5,6 +5,7 @@
 #include "base/logger_style.h"
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "core/commands/catalog_changes.h"
 #include "core/execute/command_outline.h"
 #include "core/store/access.h"
 #include "core/store/json/json_import.h"
@@ -38,20 +39,6 @@ void importer_init(struct importer *importer, const struct importer_plan *plan) 
 
 void importer_free(struct importer *importer) {
     reply_free(&importer->reply);
-}
-
-void importer_field(struct importer *importer, struct span name, struct span value) {
-    if (span_is(name, "valkey-ver")) {
-        importer->dialect = DIALECT_VALKEY;
-    } else if (span_is(name, "redis-ver") && value.length > 0) {
-        const char *dot = memchr(value.bytes, '.', value.length);
-        int64_t major;
-        if (dot != NULL &&
-            number_parse(span_of(value.bytes, (size_t)(dot - value.bytes)), &major) &&
-            major >= REDIS_WITH_JSON) {
-            importer->dialect = DIALECT_REDIS;
-        }
-    }
 }
 
 static void make_room(const struct importer *importer) {
@@ -222,6 +209,41 @@ bool importer_key(struct importer *importer, const struct rdb_key *key, struct b
         return true;
     }
     return take_key(importer, key, report);
+}
+
+/* ---- auxiliary fields ---- */
+
+/* Adds the definitions of search indexes in a serialized catalog. */
+static void take_definitions(struct importer *importer, struct span serialized) {
+    struct call call = {.environment = importer->environment, .command = importer->restore};
+    if (!catalog_is_valid(serialized)) {
+        note_failure(importer, "search indexes: ", span_of_string("the definitions are corrupt"));
+        return;
+    }
+    for (struct catalog_item item; catalog_read(&serialized, &item);) {
+        if (item.database < importer->environment->keyspace->database_count) {
+            catalog_emit(&call, &item);
+        } else {
+            note_failure(importer,
+                         "search index: ", span_of_string("database index is out of range"));
+        }
+    }
+}
+
+void importer_field(struct importer *importer, struct span name, struct span value) {
+    if (span_is(name, CATALOG_RDB_FIELD)) {
+        take_definitions(importer, value);
+    } else if (span_is(name, "valkey-ver")) {
+        importer->dialect = DIALECT_VALKEY;
+    } else if (span_is(name, "redis-ver") && value.length > 0) {
+        const char *dot = memchr(value.bytes, '.', value.length);
+        int64_t major;
+        if (dot != NULL &&
+            number_parse(span_of(value.bytes, (size_t)(dot - value.bytes)), &major) &&
+            major >= REDIS_WITH_JSON) {
+            importer->dialect = DIALECT_REDIS;
+        }
+    }
 }
 
 /* ---- commands ---- */

@@ -1,6 +1,7 @@
 #include "core/execute/merge.h"
 
 #include "base/memory.h"
+#include "core/commands/catalog_changes.h"
 #include "core/execute/merge_parts.h"
 #include "core/store/features.h"
 #include "core/store/slot_set.h"
@@ -49,7 +50,7 @@ static bool mark_effect(void *context, const struct tail_effect *effect) {
     struct merge *merge = context;
     rdb_output_count_item(merge->plan.output);
     const struct effect_record *record = effect->record;
-    if (effect_is_of_library(record->effect.kind)) {
+    if (effect_is_of_definition(record->effect.kind)) {
         return true;
     }
     if (record->slot == EFFECT_NODE_SLOT) {
@@ -196,6 +197,8 @@ static bool take_effect(void *context, const struct tail_effect *effect) {
     if (effect_is_of_library(record->effect.kind)) {
         libraries_change(merge->plan.libraries, record->effect.field,
                          record->effect.kind == EFFECT_LIBRARY_PUT ? &record->effect.value : NULL);
+    } else if (record->effect.kind == EFFECT_INDEX_CHANGE) {
+        catalog_apply(merge->plan.catalog, &record->effect);
     } else if (!is_in_range(merge, record)) {
         add_effect(merge, effect, 0);
     } else if (record->slot == EFFECT_NODE_SLOT) {

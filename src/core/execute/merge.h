@@ -28,7 +28,8 @@ struct merge;
 struct merge_plan {
     const struct snapshot_reader *reader;
     struct rdb_output *output;
-    struct libraries *libraries; /* of functions: what the tail does to them */
+    struct index_catalog *catalog; /* gets the tail's changes of index definitions */
+    struct libraries *libraries;   /* of functions: what the tail does to them */
     struct buffer *report;
 };
 

@@ -4,6 +4,7 @@
 #include "core/snapshot/snapshot_section.h"
 #include "core/store/cold/cold_arrivals.h"
 #include "core/store/image/image.h"
+#include "core/store/index_catalog.h"
 #include "core/store/open_reads.h"
 
 /* ---- reports ---- */
@@ -65,6 +66,9 @@ static bool load_images(struct snapshot_load *load, uint32_t index, struct buffe
             cold_arrivals_note(&arrivals, load->store, &record);
         }
         at = images.rest.bytes;
+    }
+    if (images.catalog.length > 0 && store_owns(load->store, 0) && load->store->catalog != NULL) {
+        index_catalog_load(load->store->catalog, images.catalog);
     }
     if (status == IMAGE_END) {
         return true;

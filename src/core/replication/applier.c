@@ -6,6 +6,7 @@
 #include "core/store/change_journal.h"
 #include "core/store/cold/cold_arrivals.h"
 #include "core/store/image/image.h"
+#include "core/store/index_catalog.h"
 #include "core/store/payload/decoding.h"
 #include "core/store/slot_memory.h"
 
@@ -146,6 +147,10 @@ bool applier_image(struct applier *applier, struct span chunk, struct buffer *re
             cold_arrivals_note(&arrivals, store, &record);
         }
         at = images.rest.bytes;
+    }
+    if (images.catalog.length > 0 && store_owns(store, 0) && store->catalog != NULL) {
+        buffer_clear(&store->catalog->incoming);
+        buffer_append_span(&store->catalog->incoming, images.catalog);
     }
     if (status == IMAGE_NO_MEMORY) {
         buffer_append_string(

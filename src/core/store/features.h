@@ -52,7 +52,7 @@ enum {
     FEATURES_AGING = 12,
     FEATURES_REPAIRS = 13,
     FEATURES_SEARCH = 14,
-    FEATURES_DATA = FEATURES_DOCUMENTS, /* the highest level in the row of a command or type */
+    FEATURES_DATA = FEATURES_DOCUMENTS, /* the highest level of a type or of its commands */
     FEATURES_KNOWN = FEATURES_SEARCH,   /* by this version */
 };
 

@@ -31,6 +31,9 @@
 #define CATALOG_NAME_BYTES_MAX ((size_t)1024)
 #define CATALOG_SOURCE_BYTES_MAX ((size_t)256 * 1024)
 
+/* The auxiliary field of an RDB file that has the serialized form. Redis ignores it. */
+#define CATALOG_RDB_FIELD "tarn-search-indexes"
+
 struct catalog_item {
     uint32_t database;
     struct span name;

@@ -10,6 +10,7 @@
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/image/cut.h"
+#include "core/store/index_catalog.h"
 #include "core/store/open_reads.h"
 #include "core/store/shadow_cache.h"
 #include "core/store/slot_memory.h"
@@ -513,6 +514,10 @@ void store_take_incoming(struct store *store, uint16_t slot) {
     if (slot == 0) {
         libraries_take(&store->libraries, &store->incoming_libraries);
     }
+    if (slot == 0 && store->catalog != NULL) {
+        index_catalog_load(store->catalog, buffer_span(&store->catalog->incoming));
+        buffer_free(&store->catalog->incoming);
+    }
     records_take_incoming(store, slot);
     for (uint32_t i = 0; i < store->database_count; i++) {
         const struct table *table = store_table(store, store_incoming(store, i), slot);
@@ -534,10 +539,16 @@ void store_drop_incoming(struct store *store, uint16_t slot) {
     if (slot == 0) {
         libraries_clear(&store->incoming_libraries);
     }
+    if (slot == 0 && store->catalog != NULL) {
+        buffer_free(&store->catalog->incoming);
+    }
 }
 
 void store_drop_all_incoming(struct store *store) {
     records_drop_all_incoming(store);
+    if (store_owns(store, 0) && store->catalog != NULL) {
+        buffer_free(&store->catalog->incoming);
+    }
     for (uint32_t i = 0; i < store->database_count; i++) {
         store_flush(store, store_incoming(store, i));
     }

@@ -9,6 +9,7 @@
 #include "core/undo/past.h"
 
 #include "base/memory.h"
+#include "core/commands/catalog_changes.h"
 #include "core/undo/past_load.h"
 #include "core/undo/past_piles.h"
 
@@ -41,6 +42,7 @@ struct past {
     struct past_names names;
     struct past_budget budget;
     struct libraries libraries;
+    struct index_catalog *catalog;
     uint32_t databases;
     struct split *split;     /* the innermost one */
     uint64_t weights[SLOTS]; /* about how many bytes of input each slot has */
@@ -244,6 +246,10 @@ static bool survey_effect(void *context, const struct past_item *item) {
                          effect->kind == EFFECT_LIBRARY_PUT ? &effect->value : NULL);
         return true;
     }
+    if (effect->kind == EFFECT_INDEX_CHANGE) {
+        catalog_apply(past->catalog, effect);
+        return true;
+    }
     if (effect->kind == EFFECT_DATABASE_SWAP) {
         need_database(past, (uint64_t)effect->number >> 32);
         need_database(past, (uint32_t)effect->number);
@@ -331,6 +337,7 @@ static void past_open(struct past *past, const struct past_plan *plan) {
                       : reader != NULL     ? reader->header.databases
                                            : DATABASES_DEFAULT;
     libraries_init(&past->libraries);
+    past->catalog = index_catalog_new();
 }
 
 struct past *past_new(const struct past_plan *plan) {
@@ -339,11 +346,11 @@ struct past *past_new(const struct past_plan *plan) {
     uint64_t log_bytes = weigh_base(past);
     log_bytes += plan->log == NULL ? 0 : plan->moment->position - plan->moment->base.end;
     past_names_open(&past->names, plan->choice, plan->secret, log_bytes);
-    bool is_done =
-        past_items_libraries(&past->items, &past->libraries) && sort_log(past, log_bytes);
+    bool is_done = past_items_definitions(&past->items, &past->libraries, past->catalog) &&
+                   sort_log(past, log_bytes);
     if (is_done && past->names.needs_marked && past->split->piles != NULL) {
         /* The pass has left out effects on names that a later rename has made necessary. The
-         * libraries come to the same when their changes are applied again. */
+         * libraries and the catalog come to the same when their changes are applied again. */
         pop_split(past);
         is_done = sort_log(past, log_bytes);
     }
@@ -362,6 +369,7 @@ void past_free(struct past *past) {
         pop_split(past);
     }
     libraries_clear(&past->libraries);
+    index_catalog_free(past->catalog);
     past_names_close(&past->names);
     past_items_close(&past->items);
     memory_free(past);
@@ -382,6 +390,10 @@ uint32_t past_databases(const struct past *past) {
 
 const struct libraries *past_libraries(const struct past *past) {
     return &past->libraries;
+}
+
+void past_write_catalog(const struct past *past, struct buffer *serialized) {
+    index_catalog_write(past->catalog, serialized);
 }
 
 void past_format_open_parts(const struct past *past, struct buffer *lines) {

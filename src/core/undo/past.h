@@ -71,6 +71,8 @@ bool past_needs_log(const struct past *past);
 uint32_t past_databases(const struct past *past);
 /* Answers the FUNCTION libraries that the node had at the moment. They are not in the parts. */
 const struct libraries *past_libraries(const struct past *past);
+/* Appends the definitions of its search indexes, in the form of core/store/index_catalog.h. */
+void past_write_catalog(const struct past *past, struct buffer *serialized);
 /* Appends the lines of open_parts.h: the transactions over shards that had pinned a chosen slot at
  * the moment. They are complete once past_next() has answered PAST_END. */
 void past_format_open_parts(const struct past *past, struct buffer *lines);

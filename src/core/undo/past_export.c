@@ -166,6 +166,18 @@ static void write_libraries(struct export *export) {
     }
 }
 
+static void write_catalog(struct export *export) {
+    struct buffer serialized = BUFFER_EMPTY;
+    past_write_catalog(export->past, &serialized);
+    if (serialized.length > 0) {
+        struct image_chunk *chunk = image_chunk_new();
+        image_write_slot(chunk, 0, 0);
+        image_write_catalog(chunk, buffer_span(&serialized));
+        write_chunk(export, chunk);
+    }
+    buffer_free(&serialized);
+}
+
 /* Writes how many keys each chosen slot and each database has. Keys of whole databases may be in
  * further slots. Answers how many keys there are. */
 static uint64_t write_counts(struct export *export) {
@@ -213,6 +225,7 @@ static bool write_snapshot(struct export *export, const char *name, uint64_t *ke
         return false;
     }
     write_libraries(export);
+    write_catalog(export);
     if (export->error != 0 || !write_parts(export)) {
         snapshot_writer_abandon(export->writer);
         return false;

@@ -1,5 +1,6 @@
 #include "core/undo/past_items.h"
 
+#include "core/store/index_catalog.h"
 #include "core/undo/log_time.h"
 
 #include <inttypes.h>
@@ -60,8 +61,9 @@ static bool is_sound(const struct past_items *items, uint32_t index, enum image_
     return status != IMAGE_DAMAGED;
 }
 
-/* The libraries stand in slot 0, in front of its first key. */
-bool past_items_libraries(struct past_items *items, struct libraries *libraries) {
+/* Both stand in slot 0, in front of its first key. */
+bool past_items_definitions(struct past_items *items, struct libraries *libraries,
+                            struct index_catalog *catalog) {
     const struct snapshot_reader *reader = items->plan.moment->reader;
     enum image_status status = IMAGE_END;
     for (uint32_t i = 0; reader != NULL && i < reader->chunks_count && status == IMAGE_END; i++) {
@@ -77,6 +79,9 @@ bool past_items_libraries(struct past_items *items, struct libraries *libraries)
         status = image_read(&images, &record);
         if (!is_sound(items, i, status)) {
             return false;
+        }
+        if (images.catalog.length > 0) {
+            index_catalog_load(catalog, images.catalog);
         }
     }
     return true;

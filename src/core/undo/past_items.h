@@ -51,8 +51,9 @@ void past_items_close(struct past_items *items);
 /* Counts input, and calls the pace when that is due. */
 bool past_items_pace(struct past_items *items, size_t bytes);
 
-/* Adds the libraries of functions that the base's images have. */
-bool past_items_libraries(struct past_items *items, struct libraries *libraries);
+/* Adds the function libraries and the index definitions that the base's images have. */
+bool past_items_definitions(struct past_items *items, struct libraries *libraries,
+                            struct index_catalog *catalog);
 /* Visits the records of the chosen ones of these slots. Other chunks are not read. */
 bool past_items_images(struct past_items *items, struct past_slots slots,
                        const struct past_visitor *visitor);

@@ -69,7 +69,7 @@ static bool load_node_effect(const struct past_load *load, const struct past_ite
                             .image_position = image_position,
                             .context = &load->items->positions,
                             .images_end = load->items->positions.end};
-    return is_flush_of_nothing || effect_is_of_library(effect->kind) ||
+    return is_flush_of_nothing || effect_is_of_definition(effect->kind) ||
            replay_frame(&replay, item->position, item->bytes, load->items->plan.report);
 }
 

@@ -200,10 +200,10 @@ static bool replay_image(struct rewind *rewind, uint32_t index) {
            finish_slots(rewind, chunk, index + 1);
 }
 
-/* Whether the log record changes a chosen slot. Function libraries belong to slot 0. */
+/* Whether the log record changes a chosen slot. Libraries and indexes belong to slot 0. */
 static bool is_selected(const struct rewind *rewind, const struct effect_record *record) {
     const enum effect_kind kind = record->effect.kind;
-    if (effect_is_of_library(kind)) {
+    if (effect_is_of_definition(kind)) {
         return slot_set_has(rewind->slots, 0);
     }
     return (effect_changes_data(kind) || effect_is_of_record(kind)) &&
@@ -220,7 +220,7 @@ static bool replay_batch(struct rewind *rewind, uint64_t position, struct span c
         if (!is_selected(rewind, &record)) {
             continue;
         }
-        if (record.slot == EFFECT_NODE_SLOT && !effect_is_of_library(record.effect.kind) &&
+        if (record.slot == EFFECT_NODE_SLOT && !effect_is_of_definition(record.effect.kind) &&
             slot_set_count(rewind->slots) < SLOTS) {
             rewind->needs_all_slots = true;
             return false;

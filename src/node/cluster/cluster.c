@@ -13,6 +13,7 @@
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/map/site_scope.h"
 #include "core/cluster/member/formats/member_file.h"
+#include "core/commands/catalog_changes.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
@@ -330,10 +331,12 @@ static void drop_records(struct worker *worker) {
     gate_append(worker);
 }
 
-/* Deletes all keys that the node has copied as a replica. Under a stop. */
+/* Deletes all keys and index definitions that the node has copied as a replica. Under a stop. */
 static void drop_keys(struct cluster_seat *seat, const struct note_change *origin) {
     struct worker *worker = seat->server->node.workers[0];
     notes_flush_all(worker, origin);
+    catalog_emit_adoption(&(struct call){.environment = &worker->executor.environment},
+                          span_of("", 0));
     gate_append(worker);
     atomic_store(&seat->face.is_drained, true);
     seat->has_copy = false;

@@ -62,7 +62,7 @@ static enum batch_log_status take_effect(struct batch_log *log, struct buffer *e
         buffer_append_string(&log->report, "corrupt WAL record batch");
         return BATCH_LOG_FAILED;
     }
-    if (!effect_changes_data(record.effect.kind) || effect_is_of_library(record.effect.kind)) {
+    if (!effect_changes_data(record.effect.kind) || effect_is_of_definition(record.effect.kind)) {
         return BATCH_LOG_HAS_MORE;
     }
     if (record.slot == EFFECT_NODE_SLOT) {

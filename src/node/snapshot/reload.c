@@ -7,6 +7,7 @@
 #include "core/execute/snapshot_save.h"
 #include "core/snapshot/snapshot_reader.h"
 #include "core/store/cold/cold.h"
+#include "core/store/index_catalog.h"
 #include "core/store/payload/value_codec.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
@@ -123,9 +124,10 @@ static void restore_records(const struct keyspace *keyspace, struct span entries
     }
 }
 
-/* Drops all keys and records, without effects, and frees their memory at once. */
+/* Drops all keys, records and index definitions, without effects. Frees their memory at once. */
 static void flush_all(const struct keyspace *keyspace) {
     clear_records(keyspace);
+    index_catalog_load(keyspace_catalog(keyspace), span_of("", 0));
     for (uint32_t database = 0; database < keyspace->database_count; database++) {
         const struct effect flush = {.kind = EFFECT_DATABASE_FLUSH, .number = database};
         for (uint32_t i = 0; i < keyspace->store_count; i++) {
@@ -298,9 +300,21 @@ static void record_store(struct recording *recording, struct store *store) {
     }
 }
 
-/* All data, in place of what the log has told so far. Several frames: a crash meanwhile leaves a
- * part of it. */
-static void record_all(const struct server *server) {
+/* Logs the removal or the creation of each definition in a serialized catalog. */
+static void record_definitions(const struct recording *recording, struct span serialized,
+                               bool removes) {
+    for (struct catalog_item item; catalog_read(&serialized, &item);) {
+        const struct effect change = {.kind = EFFECT_INDEX_CHANGE,
+                                      .field = item.name,
+                                      .value = removes ? span_of("", 0) : item.source,
+                                      .number = item.database};
+        record(recording, NULL, &change);
+    }
+}
+
+/* Logs all data, in place of what the log has told so far, which includes `old_catalog`. That takes
+ * several record batches, so a crash meanwhile leaves a part of the data. */
+static void record_all(const struct server *server, struct span old_catalog) {
     const struct node *node = &server->node;
     const struct keyspace *keyspace = node->keyspace;
     struct recording recording = {
@@ -313,6 +327,10 @@ static void record_all(const struct server *server) {
             record_store(&recording, keyspace->stores[i]);
         }
     }
+    record_definitions(&recording, old_catalog, true);
+    buffer_clear(&recording.payload);
+    index_catalog_write(keyspace_catalog(keyspace), &recording.payload);
+    record_definitions(&recording, buffer_span(&recording.payload), false);
     gate_append(recording.worker);
     buffer_free(&recording.payload);
 }
@@ -335,6 +353,8 @@ enum reload_status reload_snapshot(struct server *server, const struct reload_op
         error = write_file(server, &folder, name, report);
     }
     enum reload_status status = RELOAD_NOT_SAVED;
+    struct buffer old_catalog = BUFFER_EMPTY;
+    index_catalog_write(keyspace_catalog(node->keyspace), &old_catalog);
     if (error == 0) {
         status =
             load_file(server, &folder, name, options, report) ? RELOAD_DONE : RELOAD_NOT_LOADED;
@@ -342,8 +362,9 @@ enum reload_status reload_snapshot(struct server *server, const struct reload_op
     if (error == 0 && !options->no_save) {
         folder.remove(folder.context, name);
     } else if (error == 0 && node_state(node)->log != NULL) {
-        record_all(server);
+        record_all(server, buffer_span(&old_catalog));
     }
+    buffer_free(&old_catalog);
     disk_close(&folder);
     return status;
 }

@@ -16,6 +16,7 @@
  * A crash in between is one of two things at the next start: a base with its log, shorter or not,
  * or a log without its base, which is put away, and all is copied again.
  */
+#include "core/store/index_catalog.h"
 #include "node/snapshot/saving_change.h"
 #include "node/snapshot/saving_parts.h"
 
@@ -221,7 +222,8 @@ static bool is_empty(const struct node *node) {
             return false;
         }
     }
-    return keyspace_store(node->keyspace, 0)->libraries.count == 0;
+    return keyspace_store(node->keyspace, 0)->libraries.count == 0 &&
+           keyspace_catalog(node->keyspace)->count == 0;
 }
 
 /* Checks what the node leaves behind. A former primary that was started again has another epoch,

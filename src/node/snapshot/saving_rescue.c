@@ -8,6 +8,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/protocol/info_fields.h"
+#include "core/store/index_catalog.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving_parts.h"
 #include "node/worker/state/cluster.h"
@@ -71,11 +72,12 @@ bool saving_rescue_permits(struct saving *saving, enum rescue_scope scope, struc
 
 /* ---- the job ---- */
 
-/* Notes whether the node has any key or function. The workers must be stopped. */
+/* Notes whether the node has any key, function or index. The workers must be stopped. */
 static void look_for_data(void *context) {
     struct saving *saving = context;
     const struct keyspace *keyspace = saving->server->node.keyspace;
-    saving->rescue.has_data = keyspace_store(keyspace, 0)->libraries.count > 0;
+    saving->rescue.has_data =
+        keyspace_store(keyspace, 0)->libraries.count > 0 || keyspace_catalog(keyspace)->count > 0;
     for (uint32_t i = 0; i < keyspace->database_count; i++) {
         saving->rescue.has_data |= keyspace_keys(keyspace, i) > 0;
     }

@@ -107,6 +107,7 @@ void undo_job_free(struct undo_job *job) {
     buffer_free(&job->note_arguments);
     buffer_free(&job->error);
     buffer_free(&job->open_parts);
+    buffer_free(&job->catalog);
     buffer_free(&job->existing);
     buffer_free(&job->lost_keys);
     buffer_free(&job->cover);

@@ -413,6 +413,7 @@ static void rebuild(struct run *run) {
     past_format_open_parts(past, &open_parts);
     mutex_lock(&job->mutex);
     job->open_parts = open_parts;
+    past_write_catalog(past, &job->catalog);
     mutex_unlock(&job->mutex);
     past_free(past);
     if (undo_job_goes_on(job)) {

@@ -2,6 +2,7 @@
 
 #include "base/logger.h"
 #include "base/logger_style.h"
+#include "core/store/index_catalog.h"
 #include "core/store/slot_text.h"
 #include "core/undo/open_parts.h"
 
@@ -152,6 +153,19 @@ static void reply_libraries(struct reply *reply, const struct libraries *librari
     }
 }
 
+/* Writes database, name and source of each index definition. */
+static void reply_indexes(struct reply *reply, struct span catalog) {
+    const struct reply_mark mark = reply_mark_here(reply);
+    size_t count = 0;
+    for (struct catalog_item item; catalog_read(&catalog, &item); count++) {
+        reply_array(reply, 3);
+        reply_integer(reply, item.database);
+        reply_bulk(reply, item.name);
+        reply_bulk(reply, item.source);
+    }
+    reply_array_at(reply, mark, count);
+}
+
 /* Writes id and slots of each transaction over shards that was open at the moment. */
 static void reply_open_parts(struct reply *reply, struct span lines) {
     const struct reply_mark mark = reply_mark_here(reply);
@@ -199,6 +213,7 @@ void undo_status_reply(const struct undo_job *job, struct reply *reply) {
     reply_parts(field(&fields, "parts"), &job->changes);
     reply_bulk_string(field(&fields, "offset"), job->offset);
     reply_bulk(field(&fields, "steps"), buffer_span(&job->steps));
+    reply_indexes(field(&fields, "indexes"), buffer_span(&job->catalog));
     reply_map_at(reply, mark, fields.count);
 }
 

@@ -13,6 +13,7 @@
 #pragma weak search_index_serial
 #pragma weak search_index_find
 #pragma weak search_row_key
+#pragma weak search_index_count
 
 /* The work of deleting one key and logging that, in the units of search_index.h. */
 #define DELETE_WORK 100
@@ -87,6 +88,23 @@ static bool delete_in_stores(struct call *call, struct deletion *deletion, int64
     return deletion->store_index == store_count;
 }
 
+void document_deletion_note(const struct call *call, uint64_t keys) {
+    const struct call_observer *observer = &call->environment->observer;
+    if (observer->large_deletion != NULL) {
+        observer->large_deletion(observer->context, keys);
+    }
+}
+
+/* Counts the documents that are indexed so far. */
+static uint64_t count_documents(const struct call *call, struct span name) {
+    const struct keyspace *keyspace = call->environment->keyspace;
+    struct index_statistics sum = {0};
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        search_index_count(search_index_find(keyspace->stores[i], call->database, name), &sum);
+    }
+    return sum.documents;
+}
+
 bool document_deletion_run(struct call *call, struct index_definition *definition) {
     struct search_host unlimited = search_host_unlimited();
     struct search_host *host = call->environment->search_host;
@@ -96,6 +114,9 @@ bool document_deletion_run(struct call *call, struct index_definition *definitio
     if (!span_equal(deletion->definition->source, definition->source)) {
         search_reply_unknown_index(call, definition->name); /* It was dropped and created again. */
         return false;
+    }
+    if (deletion == &first) {
+        document_deletion_note(call, count_documents(call, definition->name));
     }
     if (delete_in_stores(call, deletion, &host->work_left)) {
         return true;

@@ -10,5 +10,7 @@
 /* Does one run's work, with all stores following the catalog. Returns true when the documents are
  * gone. Otherwise the command has been paused, or has an error reply. */
 bool document_deletion_run(struct call *call, struct index_definition *definition);
+/* Lists the command in the history of point-in-time recovery, with this number of keys. */
+void document_deletion_note(const struct call *call, uint64_t keys);
 
 #endif

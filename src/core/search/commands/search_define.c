@@ -92,6 +92,7 @@ static void drop_without_documents(struct call *call, const struct catalog_item 
     struct buffer error = BUFFER_EMPTY;
     struct index_definition *definition = index_definition_parse(item->name, item->source, &error);
     if (definition == NULL || check_prefixes(call, definition, KEY_RIGHT_READ)) {
+        document_deletion_note(call, 0);
         drop_definition(call);
     }
     if (definition != NULL) {

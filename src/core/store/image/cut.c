@@ -5,6 +5,7 @@
 #include "core/store/bucket_walk.h"
 #include "core/store/compression/compression.h"
 #include "core/store/image/cut_backlog.h"
+#include "core/store/index_catalog.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
 #include "core/store/value.h"
@@ -389,6 +390,17 @@ static void write_libraries(struct cut *cut) {
     }
 }
 
+/* Writes the definitions of search indexes, if there are any. */
+static void write_catalog(struct cut *cut) {
+    struct index_catalog *catalog = cut->plan.store->catalog;
+    if (catalog != NULL && catalog->count > 0) {
+        struct buffer serialized = BUFFER_EMPTY;
+        index_catalog_write(catalog, &serialized);
+        image_write_catalog(chunk_for(cut, 0), buffer_span(&serialized));
+        buffer_free(&serialized);
+    }
+}
+
 /* Writes all records of the slot when its cut begins, so that later changes of them need no
  * care. */
 static void write_transaction_records(struct cut *cut) {
@@ -418,6 +430,9 @@ static void slot_begin(struct cut *cut) {
     }
     if (UNLIKELY(cut->slot == 0)) {
         write_libraries(cut);
+    }
+    if (UNLIKELY(cut->slot == 0) && cut->plan.batch == NULL) {
+        write_catalog(cut);
     }
     if (cut->plan.batch == NULL) {
         write_transaction_records(cut);

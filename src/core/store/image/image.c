@@ -7,6 +7,7 @@
 #include "core/store/adaptive/rebase.h"
 #include "core/store/features.h"
 #include "core/store/hash/shaped_hash.h"
+#include "core/store/index_catalog.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/slot_set.h"
 #include "core/store/stream/stream_type.h"
@@ -22,6 +23,7 @@ _Static_assert(VALUE_TYPES <= UINT8_MAX + 1, "a type fits the escape's byte");
 
 /* The bytes with which the record of a transaction begins. */
 static const char transaction_head[1 + ESCAPE_BYTES] = {IMAGE_ESCAPE, IMAGE_TRANSACTION_RECORD, 0};
+static const char catalog_head[1 + ESCAPE_BYTES] = {IMAGE_ESCAPE, IMAGE_CATALOG, 0};
 
 /* ---- chunks ---- */
 
@@ -295,6 +297,11 @@ void image_write_library(struct image_chunk *chunk, const struct library *librar
     write_span(&chunk->bytes, library->source);
 }
 
+void image_write_catalog(struct image_chunk *chunk, struct span serialized) {
+    buffer_append(&chunk->bytes, catalog_head, sizeof(catalog_head));
+    write_span(&chunk->bytes, serialized);
+}
+
 void image_write_transaction_record(struct image_chunk *chunk, const struct record *record) {
     buffer_append(&chunk->bytes, transaction_head, sizeof(transaction_head));
     write_span(&chunk->bytes, record->name);
@@ -473,6 +480,23 @@ static bool read_library(struct image_reader *reader, struct span *rest) {
     return true;
 }
 
+static bool begins_catalog(struct span rest) {
+    return rest.length >= sizeof(catalog_head) &&
+           memcmp(rest.bytes, catalog_head, sizeof(catalog_head)) == 0;
+}
+
+/* Takes the index catalog from the front of the bytes. Returns false if it is corrupt. */
+static bool read_catalog(struct image_reader *reader, struct span *rest) {
+    struct span serialized;
+    skip(rest, sizeof(catalog_head));
+    if (!reader->has_slot || reader->slot != 0 || !varint_read_span(rest, &serialized) ||
+        !catalog_is_valid(serialized)) {
+        return false;
+    }
+    reader->catalog = serialized;
+    return true;
+}
+
 /* Whether the bytes begin with the record of a transaction. */
 static bool begins_transaction_record(struct span rest) {
     return rest.length >= sizeof(transaction_head) &&
@@ -505,6 +529,8 @@ static bool read_between(struct image_reader *reader, struct span *rest) {
             is_sound = kind == IMAGE_SLOT ? read_slot(reader, rest) : read_library(reader, rest);
         } else if (kind == IMAGE_ESCAPE && begins_transaction_record(*rest)) {
             is_sound = read_transaction_record(reader, rest);
+        } else if (kind == IMAGE_ESCAPE && begins_catalog(*rest)) {
+            is_sound = read_catalog(reader, rest);
         } else {
             break;
         }
@@ -551,6 +577,9 @@ static bool skip_record(struct image_reader *reader) {
         skip(rest, 1);
         return kind == IMAGE_SLOT ? read_slot(reader, rest) : read_library(reader, rest);
     }
+    if (begins_catalog(*rest)) {
+        return read_catalog(reader, rest);
+    }
     struct image_record record;
     return begins_transaction_record(*rest) ? read_transaction_record(reader, rest)
                                             : image_read(reader, &record) == IMAGE_DONE;
@@ -574,7 +603,8 @@ bool image_select_slots(struct span chunk, const struct slot_set *slots, struct 
 bool image_report_escape(const struct image_reader *reader, struct buffer *report) {
     const unsigned char *bytes = (const unsigned char *)reader->rest.bytes;
     if (reader->rest.length <= ESCAPE_BYTES || (bytes[0] & KIND_MASK) != IMAGE_ESCAPE ||
-        is_known_escape(bytes[1], bytes[2]) || begins_transaction_record(reader->rest)) {
+        is_known_escape(bytes[1], bytes[2]) || begins_transaction_record(reader->rest) ||
+        begins_catalog(reader->rest)) {
         return false;
     }
     buffer_format(
@@ -605,6 +635,9 @@ unsigned image_features(struct span bytes) {
     while (image_read(&reader, &record) == IMAGE_DONE) {
         unsigned own = record_features(&record);
         level = own > level ? own : level;
+    }
+    if (reader.catalog.length > 0 && level < FEATURES_SEARCH) {
+        level = FEATURES_SEARCH;
     }
     if (reader.has_records && level < FEATURES_ONE_SERVER) {
         level = FEATURES_ONE_SERVER;

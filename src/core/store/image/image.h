@@ -17,6 +17,8 @@
  *   15    library      name, source: a library of functions (core/store/libraries.h), in slot 0
  *   16    record       name, value: of a transaction over shards (core/store/records.h). It is an
  *                      escape without flags, whose byte of type is 0
+ *   17    catalog      bytes: the definitions of search indexes (core/store/index_catalog.h), in
+ *                      slot 0, if there are any. It is an escape like 16
  *   key = bytes, [expiry: 8 bytes, ms since the epoch, little endian], [access data: 3 bytes];
  *   the first with IMAGE_FLAG_EXPIRY, the second with IMAGE_FLAG_ACCESS.
  *
@@ -62,6 +64,8 @@ enum image_kind {
 #define IMAGE_LIBRARY 15
 /* In an escape only: a record of a transaction over shards. */
 #define IMAGE_TRANSACTION_RECORD 16
+/* In an escape only: the index catalog. */
+#define IMAGE_CATALOG 17
 
 enum {
     IMAGE_FLAG_EXPIRY = 0x10,
@@ -147,6 +151,7 @@ void image_write_elements_end(struct image_chunk *chunk);
 /* Appends an element in the form that image_next_element() reads. */
 void image_append_element(struct buffer *bytes, struct span name, struct span value);
 void image_write_library(struct image_chunk *chunk, const struct library *library);
+void image_write_catalog(struct image_chunk *chunk, struct span serialized);
 void image_write_transaction_record(struct image_chunk *chunk, const struct record *record);
 
 /* Describes an entry. Here and above, `owner` is the entry's store, or NULL to omit access data. */
@@ -166,6 +171,7 @@ struct image_reader {
     bool has_slot;
     bool has_libraries;               /* some came so far */
     struct libraries *libraries;      /* where they go, or NULL */
+    struct span catalog;              /* serialized and valid; empty unless it came so far */
     bool has_records;                 /* of transactions: some came so far */
     image_record_visit *visit_record; /* NULL: these records are passed over */
     void *visit_context;
@@ -191,8 +197,8 @@ struct image_record {
 };
 
 void image_reader_init(struct image_reader *reader, struct span bytes);
-/* The next record of a key; spans point into the bytes. Libraries and the records of
- * transactions are taken on the way. */
+/* The next record of a key; spans point into the bytes. Libraries, the index catalog and the records
+ * of transactions are taken on the way. */
 enum image_status image_read(struct image_reader *reader, struct image_record *record);
 /* After IMAGE_DAMAGED: if the reader stands at an escape that this version does not know, appends
  * "expected ..., found ..." with the escape's numbers, and returns true. */

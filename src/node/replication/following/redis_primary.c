@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/commands/catalog_changes.h"
 #include "core/commands/value_needs.h"
 #include "core/execute/importer.h"
 #include "core/snapshot/rdb_reader.h"
@@ -362,6 +363,9 @@ static void flush(struct redis_primary *redis) {
                                                        .client = span_of_string(NOTED_CLIENT)});
     if (keyspace_store(redis->node->keyspace, 0)->libraries.count != 0) {
         call_emit_to_database(&call, &(struct effect){.kind = EFFECT_LIBRARY_DELETE});
+    }
+    for (uint32_t i = 0; i < redis->node->keyspace->database_count; i++) {
+        catalog_emit_flush(&call, i);
     }
     redis->has_flushed = true;
 }

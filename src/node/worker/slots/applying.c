@@ -346,7 +346,7 @@ static uint64_t chunk_workers(const struct node *node, struct span chunk) {
     while ((status = image_read(&reader, &record)) == IMAGE_DONE) {
         workers |= node_store_bit(node, record.slot);
     }
-    workers |= reader.has_libraries ? node_store_bit(node, 0) : 0;
+    workers |= reader.has_libraries || reader.catalog.length > 0 ? node_store_bit(node, 0) : 0;
     return status == IMAGE_END && !reader.has_records ? workers : node_all_workers(node);
 }
 
