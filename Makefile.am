@@ -227,6 +227,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/footprint.py utils/tarn_cluster/sizing.py utils/tarn_cluster/verbs.py \
 	utils/tarn_cluster/memory.py utils/tarn_cluster/compression.py \
 	utils/tarn_cluster/key_history.py utils/tarn_cluster/undo_functions.py \
+	utils/tarn_cluster/search_indexes.py \
 	utils/tarn_cluster/backup_moment.py utils/tarn_cluster/key_file.py utils/tarn_cluster/times.py \
 	utils/tarn_cluster/undo_logs.py utils/tarn_cluster/undo_marks.py \
 	utils/tarn_cluster/undo_job.py utils/tarn_cluster/undo_notes.py utils/tarn_cluster/undo_options.py \

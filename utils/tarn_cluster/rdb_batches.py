@@ -37,12 +37,12 @@ class Input(NamedTuple):
 
 
 class Batch(NamedTuple):
-    """Commands for keys of one database and one group of slots, or the payload of the file's functions."""
+    """Commands for keys of one database and one group of slots, the payload of the file's functions, or a search index."""
 
-    has_functions: bool
+    kind: str                   # keys, functions or index
     database: int
     group: int
-    size: int                   # how many commands
+    size: int                   # how many commands; for an index, the length of its name
     keys: int
     content: bytes
 
@@ -137,7 +137,7 @@ class BatchReader:
                 database, group, size, keys, size_bytes = map(int, line.split()[1:])
                 content = self._output.read(size_bytes)
                 if len(content) == size_bytes:
-                    return Batch(line.startswith(b"functions"), database, group, size, keys, content)
+                    return Batch(line.split()[0].decode(), database, group, size, keys, content)
             self._has_ended = True
             said = self._errors.read()
             if self._process.wait():

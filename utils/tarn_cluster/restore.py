@@ -1,4 +1,4 @@
-"""What both ways of a restore share: the owners of the slots, databases, functions, and the counts of keys."""
+"""What both ways of a restore share: the owners of the slots, databases, functions, indexes, and the counts of keys."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from .libraries import Libraries, build_dump, differences, has_server_object, li
 from .link import Address, DatabaseLink, Link, NodeError, Refusal, RefusedError
 from .node import count_text, owners_of, parse_info, printable, read_nodes
 from .plan import ANCHOR, SLOTS
+from .search_indexes import Definition
 
 PATIENCE_SECONDS = 60           # slots may move meanwhile, and a replica may take over
 RETRY_SECONDS = 0.5
@@ -50,7 +51,7 @@ class Restore:
         self.restored = 0               # keys
         self.kept_count = 0             # keys that exist in the cluster, and were left alone
         self.kept: Set[Tuple[int, bytes]] = set()   # their databases and names; at least as many as are listed
-        self.notes: List[str] = []      # libraries that were kept or not compared
+        self.notes: List[str] = []      # libraries and indexes that were kept or not compared
         self.problems: List[str] = []   # why the target lacks, or may lack, a part of the backup
         self.stop = threading.Event()   # ends after the batches under way
         self._shards = shards
@@ -164,6 +165,22 @@ class Restore:
                 self._kept_libraries.add(name)
             elif isinstance(reply, Refusal):
                 self._library_errors[link.address, name] = printable(str(reply).partition(", with args")[0].encode())
+
+    def _restore_index(self, shard: Shard, definition: Definition) -> None:
+        """Creates a search index. Definitions go with the anchor slot, because other shards only have copies."""
+        if ANCHOR not in self._wishes.slots or ANCHOR not in (shard.slots or ALL_SLOTS):
+            return
+        self._look_again()
+        try:
+            with closing(self._link(self._owner_of(definition.database, ANCHOR), definition.database)) as link:
+                if definition.exists(link):
+                    if not self._wishes.replaces:
+                        self.notes.append(f"Kept the existing search {definition.label}; use --replace to overwrite it.")
+                        return
+                    link.ask("FT.DROPINDEX", definition.name)
+                definition.create(link)
+        except NodeError as error:
+            self.problems.append(f"Not restored from {shard.path}: the search {definition.label}: {error}")
 
     def verify(self) -> None:
         """Adds to `problems` after run(). The primaries have acknowledged each key, so this looks for events that

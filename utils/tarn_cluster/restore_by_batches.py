@@ -21,6 +21,7 @@ from .rdb_batches import Batch, BatchReader, Command, Content, commands_of
 from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, Wishes, slot_of, target_now_ms
 from .restore_download import streamed
 from .restore_probe import Probe
+from .search_indexes import Definition
 from .wire import READ_BYTES, Wire
 
 FILES_MAX = 4                   # that are read at once
@@ -116,7 +117,7 @@ class BatchRestore(Restore):
             list(pool.map(run, tasks))
 
     def _restore_file(self, shard: Shard, flags: Sequence[str]) -> None:
-        """Sends the keys and functions of one file."""
+        """Sends the keys, functions and search indexes of one file."""
         owned = set(shard.slots or range(SLOTS))
         groups = [Group(owner, slot in owned, slot in self._wishes.slots) for slot, owner in enumerate(self._owners)]
         examples = dict(zip(groups, range(SLOTS)))
@@ -133,8 +134,12 @@ class BatchRestore(Restore):
         wires: Wires = {}
         try:
             while not self.stop.is_set() and (batch := source.reader.take()):
-                if batch.has_functions:
+                if batch.kind == "functions":
                     self._restore_functions(source.shard, batch.content)
+                    continue
+                if batch.kind == "index":
+                    name, definition = batch.content[:batch.size], batch.content[batch.size:]
+                    self._restore_index(source.shard, Definition(batch.database, name, definition))
                     continue
                 if address := self._destination(source, batch):
                     self._send(wires, address, batch)

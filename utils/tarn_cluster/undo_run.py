@@ -17,6 +17,8 @@ from .cancellation import Stopped
 from .effort import Amount
 from .link import Address, NodeError, RefusedError, Word
 from .node import named, slot_ranges
+from .plan import ANCHOR
+from .search_indexes import Definition
 from .undo_job import FinalError, UndoJob, UndoJobs
 from .undo_marks import Marks
 from .undo_notes import Goal
@@ -94,6 +96,7 @@ class Pass:
         self._existing: Optional[Set[bytes]] = set()     # named keys of then or now; None: a node does not tell
         self.failure: Optional[NodeError] = None    # that no other attempt would mend
         self.transactions: Dict[str, Set[int]] = {}     # that were open at the moment, with their slots
+        self.indexes: List[Definition] = []         # of the moment, if whole databases and the anchor slot are chosen
         self.stop = jobs.stop
         self._verb, self._jobs, self._shards, self._goal, self._choice = verb, jobs, shards, goal, choice
         self._begun: List[Tuple[UndoJob, int]] = []     # with the number of their slots
@@ -212,6 +215,8 @@ class Pass:
         if self._goal.keeps_newer:
             words += ["KEEPNEWER", *(marks.words(step.owner, step.slots) if marks else self._goal.until_words(step.moment))]
         job = self._run_job(step, words, is_last=False)
+        if ANCHOR in step.slots and not self._choice.patterns and self._choice.keys is None:
+            self.indexes = [Definition(*row) for row in job.status.get("indexes", ()) if self._choice.database in (None, row[0])]
         if "existing" not in job.status:
             self._existing = None
         elif (existing := self._existing) is not None:

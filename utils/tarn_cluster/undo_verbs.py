@@ -7,7 +7,7 @@ import json
 import os
 import re
 import sys
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Dict, FrozenSet, Iterable, List, Mapping, Sequence, Tuple
 
 from rich.console import Console
@@ -19,11 +19,12 @@ from .command_line import NOT_FINISHED, agreed
 from .effort import Amount, size_text
 from .key_file import key_text, read_keys
 from .labels import Names
-from .link import Access, NodeError
-from .node import Node, count_text
+from .link import Access, DatabaseLink, Link, NodeError
+from .node import Node, count_text, printable
 from .plan import ANCHOR, SLOTS
 from .restore import slot_of
 from .screen import watch
+from .search_indexes import Definition, missing_indexes
 from .single_server import read_servers
 from .suggestion import suggest
 from .times import Point, When, moment_text
@@ -135,15 +136,19 @@ class UndoRun:
             self.say(f"Comparing {self._choice_text(choice)} with the data as of {_goal_text(goal)}.",
                      *plan_lines(goal, compared.steps), *map(self._names, self._warnings))
         self._compare(compared)
+        indexes = missing_indexes(compared.indexes, self._link_to_anchor)
         if self.args.json:
             libraries = {"libraries": functions.rows()} if self.args.functions else {}
+            if indexes:
+                libraries["missing_indexes"] = [{"database": index.database, "name": printable(index.name)} for index in indexes]
             print(json.dumps({**diff_json(goal, compared, self._warnings), **libraries}, indent=2))
         else:
             self._show_difference(compared)
             count = compared.count(*DIFFERENT)
             self.say(f"Different now: {count_text(count, 'key')}." if count else
                      f"No key is different now{', apart from newer ones' if goal.keeps_newer else ''}.",
-                     *self._remarks(compared), *self._left_lines(compared.left, "Not compared:"), *functions.lines())
+                     *self._remarks(compared), *self._left_lines(compared.left, "Not compared:"), *functions.lines(),
+                     *(f"The search {index.label} is missing now." for index in indexes))
         return NOT_FINISHED if compared.left else 0
 
     def undo(self) -> int:
@@ -168,7 +173,9 @@ class UndoRun:
         self.say(*self._remarks(first),
                  *self._left_lines({slot: reason for slot, reason in first.left.items() if slot not in known},
                                    "Warning: not compared:"))
-        if not first.count(*DIFFERENT, "no_room") and not functions.are_different:
+        indexes = missing_indexes(first.indexes, self._link_to_anchor)
+        self.say(*(f"This recreates the search {index.label}." for index in indexes))
+        if not first.count(*DIFFERENT, "no_room") and not functions.are_different and not indexes:
             self.say(f"There is nothing to undo{' in the other slots' if first.left else ''}.")
             return NOT_FINISHED if first.left else 0
         self._show_consequences(first, goal)
@@ -415,6 +422,24 @@ class UndoRun:
                  f"{suggest(self.args.node, self.jobs.access, 'tarn-cluster', *words)}")
         return functions.apply()
 
+    def _link_to_anchor(self, database: int) -> Link:
+        """Connects to the primary that decides on search indexes."""
+        for node in self.shards.owners({ANCHOR}):
+            return DatabaseLink(node.address, self.jobs.access, database,
+                                is_unsharded=not self.shards.cluster.is_sharded(database))
+        raise NodeError(f"slot {ANCHOR} has no owner")
+
+    def _create_index(self, index: Definition) -> bool:
+        """Creates a search index again, and tells the user. Returns whether that has worked."""
+        try:
+            with closing(self._link_to_anchor(index.database)) as link:
+                index.create(link)
+        except NodeError as error:
+            self.say(f"The search {index.label} was not recreated: {error}")
+            return False
+        self.say(f"The search {index.label} was recreated.")
+        return True
+
     def _apply(self, work: Pass, goal: Goal, choice: Choice, functions: Functions) -> int:
         """Runs the undo, and tells how it ended and how to take it back."""
         began = consistent_present(self.jobs, self.shards, self.shards.owners(choice.slots))
@@ -434,13 +459,15 @@ class UndoRun:
         if not work.is_counted:
             self.say("These counts may be too low, because the connection to a node was lost during the undo.")
         self.say(*self._remarks(work), *self._left_lines(work.left, "Not undone:"))
-        is_half = lacks_functions or work.stop.is_set() or work.count("no_room") > 0 \
+        indexes = [] if work.stop.is_set() else missing_indexes(work.indexes, self._link_to_anchor)
+        lacks_indexes = False in [self._create_index(index) for index in indexes]
+        is_half = lacks_functions or lacks_indexes or work.stop.is_set() or work.count("no_room") > 0 \
             or any(not reason.startswith((NO_SOURCE, NO_MARKS)) for reason in work.left.values())
         if is_half:
             self.say(f"The undo is incomplete. To finish it: {self._command_text(choice, *_moment_options(goal))}")
         if is_half or work.count(*DIFFERENT) or not work.is_counted or functions.are_different:
             say_way_back()
-        else:
+        elif not indexes:
             self.say(f"There was nothing to undo{' in the other slots' if work.left else ''}.")
         return NOT_FINISHED if is_half or work.left else 0
 
