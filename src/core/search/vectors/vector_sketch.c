@@ -4,6 +4,7 @@
 #include "base/random.h"
 #include "core/search/vectors/vector_distance.h"
 
+#include <float.h>
 #include <math.h>
 
 #define WORD_BITS 64
@@ -155,7 +156,7 @@ void sketch_query_free(struct sketch_query *query) {
 }
 
 void sketch_query_limit(struct sketch_query *query, float distance_max) {
-    const double limit = distance_max + LIMIT_SLACK * fabsf(distance_max);
+    const double limit = distance_max + LIMIT_SLACK * fabsf(distance_max) + FLT_MIN;
     if (query->metric == VECTOR_L2) {
         query->dot_base = (query->length * query->length - limit) / 2;
         query->dot_growth = 0.5;

@@ -18,8 +18,9 @@
 
 /* With fewer dimensions, a code is read almost as fast as a sketch. */
 #define SKETCH_DIMENSIONS_MIN 256
-/* A vector just at the limit is rejected about once in 4,000 times, and a nearer one less often. */
-#define SKETCH_DEVIATIONS 3.5
+/* A vector just at the limit is rejected about once in three million times, and a nearer one less
+ * often. Only then can a result depend on the order of the rows. A lower value saves little time. */
+#define SKETCH_DEVIATIONS 5
 
 struct vector_sketch {
     double length; /* of the vector; for COSINE it is 1, or 0 for a zero vector */
@@ -63,8 +64,10 @@ static inline bool sketch_query_rejects(const struct sketch_query *query,
     const double needed = (query->dot_base + query->dot_growth * sketch->length * sketch->length) /
                           (sketch->length * query->length);
     const double gap = needed - estimate;
-    const double sine_squared = needed * needed < 1 ? 1 - needed * needed : 0;
-    return gap > 0 && gap * gap > query->sketch_spread * sine_squared + query->query_spread;
+    const double sine_squared = needed < 1 ? 1 - needed * needed : 0;
+    /* The rounding of the query biases the estimate for a vector that is nearly opposite. */
+    return needed > 0 && gap > 0 &&
+           gap * gap > query->sketch_spread * sine_squared + query->query_spread;
 }
 
 #endif
