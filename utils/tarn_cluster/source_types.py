@@ -52,8 +52,14 @@ def find_unsupported(source: Link, target: Link) -> Unsupported:
     if {b"MBbloom--", b"bloomfltr"} <= offered and b"bloomfltr" in taken:
         taken.add(b"MBbloom--")     # TYPE of Tarn has one name for both kinds of filters
     other_modules = _modules_of(source) - _modules_of(target) - KNOWN_MODULES
-    if "search" in other_modules:
-        found.lines.extend(_indexes_of(source))
+    if "search" in _modules_of(source):
+        # Tarn's search reads none of the module's data, and has no key types of its own.
+        if "search" in other_modules or _is_tarn(target):
+            found.lines.extend(_indexes_of(source))
+        if _is_tarn(source):
+            other_modules.discard("search")
+        elif _is_tarn(target):
+            other_modules.add("search")
     if other_modules or not offered <= taken:
         with suppress(RefusedError):
             lines = _keys_beyond(source, taken)
@@ -66,10 +72,14 @@ def check_types(source: Link, target: Link) -> None:
     """Raises a NodeError that names the unsupported data, if there is any."""
     if lines := find_unsupported(source, target).lines:
         advice = ("Remove this data, keep it on another server, or skip it with --skip-unsupported:"
-                  if "tarn_version" in parse_info(target.text("INFO", "server")) else
+                  if _is_tarn(target) else
                   "Remove this data, or keep it on another server:")
         raise NodeError("\n    ".join([f"{source.address} has data that {target.address} does not support. Nothing was "
                                        f"copied. {advice}", *lines]))
+
+
+def _is_tarn(link: Link) -> bool:
+    return "tarn_version" in parse_info(link.text("INFO", "server"))
 
 
 def _types_of(link: Link) -> Optional[Set[bytes]]:
