@@ -206,6 +206,28 @@ bool permit_key_prefix(const struct user *user, uint32_t database, struct span p
     return is_allowed;
 }
 
+bool permit_found_key(const struct user *user, const struct command_attempt *attempt,
+                      struct span key) {
+    bool is_allowed = user->is_unrestricted;
+    for (size_t i = 0; i < user->selectors_count && !is_allowed; i++) {
+        const struct selector *selector = &user->selectors[i];
+        is_allowed = patterns_match(&selector->keys, key, PATTERN_READ) &&
+                     check_selector(selector, attempt).reason == DENIED_NOTHING;
+    }
+    return is_allowed;
+}
+
+bool permit_found_prefix(const struct user *user, const struct command_attempt *attempt,
+                         struct span prefix, unsigned rights) {
+    bool is_allowed = user->is_unrestricted;
+    for (size_t i = 0; i < user->selectors_count && !is_allowed; i++) {
+        const struct selector *selector = &user->selectors[i];
+        is_allowed = patterns_cover(&selector->keys, prefix, rights) &&
+                     check_selector(selector, attempt).reason == DENIED_NOTHING;
+    }
+    return is_allowed;
+}
+
 bool permit_subscription(const struct user *user, struct span name, bool is_pattern) {
     bool is_allowed = user->is_unrestricted;
     for (size_t i = 0; i < user->selectors_count && !is_allowed; i++) {

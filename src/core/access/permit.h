@@ -45,6 +45,13 @@ bool permit_all_keys(const struct user *user, const struct command_attempt *atte
 bool permit_key_name(const struct user *user, uint32_t database, struct span name, bool is_cut);
 /* Whether any selector lets the user read all keys of this database that begin with the prefix. */
 bool permit_key_prefix(const struct user *user, uint32_t database, struct span prefix);
+/* Whether a selector that allows the command may also read a key that the command has found without
+ * an argument naming it, as a search does. */
+bool permit_found_key(const struct user *user, const struct command_attempt *attempt,
+                      struct span key);
+/* Whether such a selector has these rights (enum pattern_right) on all keys with the prefix. */
+bool permit_found_prefix(const struct user *user, const struct command_attempt *attempt,
+                         struct span prefix, unsigned rights);
 /* Whether the user may stay subscribed to a channel, or to a pattern of PSUBSCRIBE. */
 bool permit_subscription(const struct user *user, struct span name, bool is_pattern);
 

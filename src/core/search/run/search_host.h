@@ -3,8 +3,8 @@
  *
  *   run: state is NULL -> one step -> search_host_pause() -> run: one step -> ... -> run: reply
  *
- *  1. The row also has COMMAND_GATHERS, but the command is called once per run, and call.gather is
- *     NULL. A run has all stores, unless the previous run has set `next_stores`.
+ *  1. The row also has COMMAND_GATHERS or COMMAND_ALL_WORKERS. The command is called once per run,
+ *     without call.gather. A run has all stores, unless the previous run has set `next_stores`.
  *  2. Each run is admitted like a new request, with the same arguments at other addresses. Anything
  *     may have changed since the last run. Statistics, the slow log and MONITOR see one command.
  *  3. A run that pauses writes no reply. It may emit effects.
@@ -16,6 +16,7 @@
 #define TARN_SEARCH_HOST_H
 
 #include "core/commands/call.h"
+#include "core/search/syntax/index_definition.h"
 
 enum key_right { KEY_RIGHT_READ, KEY_RIGHT_WRITE };
 
@@ -30,9 +31,11 @@ struct search_host {
     bool (*may_read_key)(const struct search_host *host, struct span key);
     bool (*may_use_prefix)(const struct search_host *host, struct span prefix,
                            enum key_right right);
-    /* Returns whether the entry's value can be read in this run without waiting for the disk. If
-     * not, the node fetches the value before the next run. NULL: all values count as readable. */
-    bool (*fetch_value)(struct search_host *host, struct store *store, const struct entry *entry);
+    /* For an entry on disk. Returns false if the node fetches the value before the next run. That
+     * drops the values that were fetched before. Otherwise sets `value`, or leaves it alone if the
+     * command has to read the value itself. NULL: the command reads all values itself. */
+    bool (*fetch_value)(struct search_host *host, const struct store *store,
+                        const struct entry *entry, struct span *value);
 
     /* ---- set by the command ---- */
 
@@ -65,6 +68,17 @@ static inline bool search_host_may_read(const struct search_host *host, struct s
 static inline bool search_host_covers(const struct search_host *host, struct span prefix,
                                       enum key_right right) {
     return host->may_use_prefix == NULL || host->may_use_prefix(host, prefix, right);
+}
+
+/* Whether the user lacks read access to some keys that the index may have. */
+static inline bool search_host_confines(const struct search_host *host,
+                                        const struct index_definition *definition) {
+    for (uint32_t i = 0; i < definition->prefixes_count; i++) {
+        if (!search_host_covers(host, definition->prefixes[i], KEY_RIGHT_READ)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 #endif

@@ -65,13 +65,15 @@ static bool plan_exec(const struct worker *worker, const struct connection *conn
     return (needs & NEED_HOME) != 0;
 }
 
-/* DBSIZE and KEYS need all stores at once, so that they show one moment. The next part of PUBLISH
- * needs a worker with subscribers. */
+/* DBSIZE and KEYS need all stores at once, so that they show one moment. A search that has begun
+ * may need fewer. The next part of PUBLISH needs a worker with subscribers. */
 static void plan_gather(const struct worker *worker, const struct connection *connection,
                         const struct command *command, struct route *route) {
     const struct node *node = worker->node;
     if ((command->flags & COMMAND_PUBSUB) == 0) {
-        route->stores = node_all_workers(node);
+        const struct long_search *search = connection->requests->search;
+        route->stores = search != NULL && search->next_stores != 0 ? search->next_stores
+                                                                   : node_all_workers(node);
         return;
     }
     uint32_t part = connection->gather.store_count == 0 ? pubsub_next_worker(node, 0)

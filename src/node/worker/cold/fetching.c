@@ -75,6 +75,10 @@ bool fetching_has_value(const struct worker *worker, const struct store *store,
     return fetch_find(running_fetch(worker), &record) != NULL;
 }
 
+const char *fetching_find(const struct worker *worker, const struct cold_record *record) {
+    return fetch_find(running_fetch(worker), record);
+}
+
 /* ---- the search for cold values ---- */
 
 struct search {
@@ -344,6 +348,17 @@ enum fetching_outcome fetching_prepare(struct worker *worker, struct connection 
     search_request(&search, connection, &list->items[list->next]);
     *is_cold = search.is_over;
     return search.is_over ? fetch_begin(worker, connection, is_stopped) : FETCHING_READY;
+}
+
+void fetching_read(struct worker *worker, struct connection *connection, struct cold_batch *batch) {
+    struct request_list *list = connection->requests;
+    if (list->fetch != NULL) {
+        fetching_drop(list);
+    }
+    list->fetch = memory_alloc(sizeof(*list->fetch));
+    *list->fetch = (struct fetch){
+        .connection = connection, .batch = batch, .end = list->next + 1, .held_index = list->next};
+    park(worker, list->fetch);
 }
 
 /* ---- the tick ---- */

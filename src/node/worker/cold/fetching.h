@@ -6,7 +6,7 @@
  * Invariants
  *  1. Fetching changes no data. call_place() puts a fetched value in, and reads any other value
  *     itself. So no reply depends on what was fetched.
- *  2. A request waits for its reads once.
+ *  2. A request waits for its reads once. Only a search waits once per step.
  *  3. A connection stays on one worker while it waits, and holds no store.
  *
  * Thread: the worker that has the connection.
@@ -14,6 +14,7 @@
 #ifndef TARN_WORKER_FETCHING_H
 #define TARN_WORKER_FETCHING_H
 
+#include "node/worker/cold/cold_reads.h"
 #include "node/worker/state/connection.h"
 
 /* A request fetches no further value once it has so many bytes. */
@@ -41,6 +42,11 @@ enum fetching_outcome fetching_prepare(struct worker *worker, struct connection 
 /* Whether the running connection has fetched the value of this entry, which is on disk. */
 bool fetching_has_value(const struct worker *worker, const struct store *store,
                         const struct entry *entry);
+/* Returns the record's value if the running connection has fetched it, and otherwise NULL. */
+const char *fetching_find(const struct worker *worker, const struct cold_record *record);
+/* For a request that finds its keys while it runs, and so may wait more than once: parks the running
+ * connection until the batch is read. Takes the batch, and drops the values fetched before. */
+void fetching_read(struct worker *worker, struct connection *connection, struct cold_batch *batch);
 /* For a command in steps: whether call.first_key needs a read. The key's store is usable. */
 bool fetching_is_needed(struct worker *worker, const struct call *call);
 

@@ -24,6 +24,7 @@
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/crash_details.h"
 #include "node/worker/running/long_reads.h"
+#include "node/worker/running/searching.h"
 #include "node/worker/running/stop_runner.h"
 #include "node/worker/running/waiter.h"
 #include "node/worker/slots/compacting.h"
@@ -371,6 +372,36 @@ static enum dispatch_outcome run_copy(struct worker *worker, struct connection *
     return DISPATCH_DONE;
 }
 
+/* Runs one step of a command with RULE_SEARCHES, or all steps unless `may_pause`. Only the last run
+ * counts as a command, with the time of all. */
+static enum dispatch_outcome run_search(struct worker *worker, struct connection *connection,
+                                        const struct queued_command *command, bool may_pause) {
+    struct executor *executor = &worker->executor;
+    struct call call = call_of(worker, connection, command);
+    struct searching searching;
+    searching_begin(&searching, worker, connection, command, may_pause);
+    struct execution_timer timer =
+        executor_begin(executor, command->command, &connection->reply, true);
+    executor_run(executor, &call);
+    connection->flags |= CONNECTION_FOLLOWS;
+    if (searching.host.is_unfinished) {
+        const int64_t step_us = executor->clock_us() - timer.started_us;
+        const uint64_t cost_us = schedule_command_us(&worker->schedule, step_us, 1);
+        connection->account.used_us += cost_us;
+        worker->work.command_us += cost_us;
+        worker->is_late = true;
+        return searching_pause(&searching, step_us) ? DISPATCH_FETCH : hold_for(worker, HOLD_WOKEN);
+    }
+    const int64_t earlier_us = searching_end(&searching);
+    timer.started_us -= earlier_us;
+    finish(worker, connection, command, &timer);
+    /* The schedule has been charged for the earlier runs already. */
+    const uint64_t charged_us = schedule_command_us(&worker->schedule, earlier_us, 1);
+    connection->account.used_us -= charged_us;
+    worker->work.command_us -= charged_us;
+    return DISPATCH_DONE;
+}
+
 /* ---- gathers ---- */
 
 /* A gather's runs but the last are not counted: it is one command. */
@@ -450,7 +481,9 @@ static enum dispatch_outcome gather_step(struct worker *worker, struct connectio
 static void run(struct worker *worker, struct connection *connection,
                 const struct queued_command *command, const struct request *known) {
     const struct command *row = command->command->command;
-    if (UNLIKELY((row->flags & COMMAND_GATHERS) != 0)) {
+    if (UNLIKELY((row->rules & RULE_SEARCHES) != 0)) {
+        run_search(worker, connection, command, false);
+    } else if (UNLIKELY((row->flags & COMMAND_GATHERS) != 0)) {
         run_gather(worker, connection, command);
     } else if (row->session == NULL) {
         run_data(worker, connection, command, known, false);
@@ -841,6 +874,9 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     if ((row->rules & RULE_COPIES_VALUE) != 0) {
         return run_copy(worker, connection, &command, request);
     }
+    if ((row->rules & RULE_SEARCHES) != 0) {
+        return run_search(worker, connection, &command, true);
+    }
     run(worker, connection, &command, request);
     return DISPATCH_DONE;
 }
@@ -882,6 +918,7 @@ __attribute__((noinline)) static enum dispatch_outcome turn_away(struct worker *
         return outcomes[admission];
     }
     long_copy_drop(long_copy_take(connection->requests));
+    long_search_drop(&connection->requests->search);
     if (connection->face == FACE_TUNNEL) {
         remote_notify_answer(connection, mark);
     }

@@ -40,6 +40,7 @@ static void request_list_clear(struct request_list *list) {
     if (UNLIKELY(list->copy != NULL)) {
         long_copy_drop(long_copy_take(list));
     }
+    long_search_drop(&list->search);
     if (list->count > 0 && list->items[list->count - 1].has_blocks) {
         for (uint32_t i = 0; i < list->items[list->count - 1].args_count; i++) {
             block_release(list->blocks[i]);
@@ -77,6 +78,7 @@ struct request_list *worker_borrow_list(struct worker *worker) {
     list->blocks = NULL;
     list->restore = NULL;
     list->copy = NULL;
+    list->search = NULL;
     list->fetch = NULL;
     use_own_items(list);
     return list;

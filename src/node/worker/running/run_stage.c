@@ -140,17 +140,21 @@ static inline bool remote_is_needless(const struct worker *worker,
                                 connection, request, NULL);
 }
 
-/* Asks forwarding where the request of a standalone client or a tunnel runs. A long copy is dropped
- * unless the request stays here. The copy is taken out of the request list beforehand, because the
- * list may belong to another thread afterward. */
+/* Asks forwarding where the request of a standalone client or a tunnel runs. A long copy or
+ * search is dropped unless the request stays here. It is taken out of the request list beforehand,
+ * because the list may belong to another thread afterward. */
 static enum remote_outcome route_remotely(struct worker *worker, struct connection *connection,
                                           struct request *request) {
     struct long_copy *copy = long_copy_take(connection->requests);
+    struct long_search *search = connection->requests->search;
+    connection->requests->search = NULL;
     const enum remote_outcome outcome = worker->node->remote->route(worker, connection, request);
     if (outcome == REMOTE_RUNS_HERE) {
         long_copy_return(connection->requests, copy);
+        connection->requests->search = search;
     } else {
         long_copy_drop(copy);
+        long_search_drop(&search);
     }
     ASSERT_IN_TESTS((outcome == REMOTE_TAKEN) ==
                     (connection_state(connection) != CONNECTION_RUNNING));
@@ -311,6 +315,7 @@ static enum dispatch_outcome dispatch_stopped(struct worker *worker,
             : REMOTE_RUNS_HERE;
     if (routed != REMOTE_RUNS_HERE) {
         long_copy_drop(long_copy_take(connection->requests));
+        long_search_drop(&connection->requests->search);
         return routed == REMOTE_DONE ? DISPATCH_DONE : DISPATCH_HOLD;
     }
     struct route route = {0};

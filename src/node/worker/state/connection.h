@@ -27,6 +27,7 @@
 #include "core/commands/long_read/long_read.h"
 #include "core/execute/transaction.h"
 #include "node/worker/state/connection_parts.h"
+#include "node/worker/state/long_search.h"
 #include "node/worker/state/remote.h"
 #include "node/worker/state/schedule.h"
 #include "node/worker/state/worker_options.h"
@@ -111,6 +112,7 @@ struct request_list {
     struct block **blocks;        /* parallel to the last request's args, if it has_blocks */
     struct long_restore *restore; /* the last request is a RESTORE that has begun; or NULL */
     struct long_copy *copy;       /* the next request has begun to copy a value; or NULL */
+    struct long_search *search;   /* the next request has begun to search; or NULL */
     struct fetch *fetch;          /* cold values for these requests, or NULL: cold/fetching.h */
     struct request *items;        /* `own_items`, unless the list has been extended */
     /* For connection_extend_requests(). */

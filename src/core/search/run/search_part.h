@@ -1,0 +1,48 @@
+/* Search part: the format of the questions and answers of search_merge.h. All numbers are varints.
+ *
+ *   question   empty, or the counts for scores over all shards
+ *   answer     its kind, the length and the bytes of the definition's source, and then:
+ *
+ *   KIND          CONTENT
+ *   PART_COUNTS   the shard's counts for scores. Only the empty question gets this answer
+ *   PART_HITS     the number of matches, and the best hits (hits.h) up to the end
+ *   PART_ROWS     the part of the pipeline (pipeline.h)
+ *   PART_SUMS     the sums for FT.INFO (index_report.h)
+ */
+#ifndef TARN_SEARCH_PART_H
+#define TARN_SEARCH_PART_H
+
+#include "base/varint.h"
+#include "core/search/syntax/index_definition.h"
+
+/* These numbers are sent between nodes. */
+enum part_kind { PART_COUNTS, PART_HITS, PART_ROWS, PART_SUMS };
+
+/* Appends the beginning of an answer. */
+static inline void search_part_begin(struct buffer *part, enum part_kind kind,
+                                     const struct index_definition *definition) {
+    varint_append(part, kind);
+    varint_append(part, definition->source.length);
+    buffer_append_span(part, definition->source);
+}
+
+static inline void search_part_write_counts(struct buffer *part, const uint64_t *counts,
+                                            size_t length) {
+    for (size_t i = 0; i < length; i++) {
+        varint_append(part, counts[i]);
+    }
+}
+
+/* Adds the written numbers to `counts`. Returns false unless there are exactly `length` of them. */
+static inline bool search_part_add_counts(struct span written, uint64_t *counts, size_t length) {
+    for (size_t i = 0; i < length; i++) {
+        uint64_t count;
+        if (!varint_read(&written, &count)) {
+            return false;
+        }
+        counts[i] += count;
+    }
+    return written.length == 0;
+}
+
+#endif
