@@ -4,6 +4,7 @@
  * A group has two lists of operands. The operator of the inner list binds tighter: OR in dialect 1,
  * AND in dialect 2. The other operator ends the inner list, which becomes an operand of the outer.
  */
+#include "base/numbers.h"
 #include "core/search/syntax/query_parser.h"
 #include "core/search/syntax/syntax_error.h"
 
@@ -115,15 +116,31 @@ static void end_inner_list(struct query_builder *builder, struct group *group) {
     group->inner = query_builder_begin(builder, group->inner.op);
 }
 
+/* In dialect 2, "@t:a b" searches only the first word in the field. If the second word has a star,
+ * is a parameter or is a whole number, RediSearch searches both there. */
+static bool stays_in_fields(const struct token *token) {
+    uint64_t number;
+    return token->affix != QUERY_WHOLE || token->kind == TOKEN_PARAMETER ||
+           (token->kind == TOKEN_WORD && number_parse_unsigned(token->text, &number));
+}
+
 /* Whether the innermost group ends before the current token, which follows an operand. */
 static bool group_ends(struct group_stack *stack) {
     const struct lexer *lexer = &stack->parser.lexer;
-    const enum group_kind kind = top(stack)->kind;
-    if (kind == GROUP_FIELDS) {
-        return !is_dialect_1(&stack->parser) || !lexer_is_at(lexer, '|');
+    const struct token *next = &lexer->token;
+    if (next->kind == TOKEN_END || next->kind == TOKEN_ARROW || lexer_is_at(lexer, ')')) {
+        return true;
     }
-    return (kind == GROUP_NEGATION && !is_dialect_1(&stack->parser)) || lexer_is_at(lexer, ')') ||
-           lexer->token.kind == TOKEN_END || lexer->token.kind == TOKEN_ARROW;
+    switch (top(stack)->kind) {
+    case GROUP_FIELDS:
+        return is_dialect_1(&stack->parser) ? !lexer_is_at(lexer, '|') : !stays_in_fields(next);
+    case GROUP_NEGATION:
+        /* In dialect 1, RediSearch extends a negation to the next phrase or negation. */
+        return !is_dialect_1(&stack->parser) || next->kind == TOKEN_QUOTED ||
+               lexer_is_at(lexer, '-');
+    default:
+        return false;
+    }
 }
 
 static bool close_group(struct group_stack *stack, struct operand *result) {

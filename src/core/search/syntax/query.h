@@ -12,6 +12,8 @@
  *   (a) (b) | c    a (b | c)        (a b) | c
  *   a b | c        (a b) | c        (a b) | c
  *   -a b           -(a b)           (-a) b
+ *   -a -b          (-a) (-b)        (-a) (-b)
+ *   @t:a b*        (@t:a) b*        @t:(a b*)
  *   @t:a b | c     @t:(a b | c)     ((@t:a) b) | c
  *
  * Stop words are dropped, and so is an operator that loses all its operands. As in RediSearch 2, a
