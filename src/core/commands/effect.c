@@ -20,6 +20,7 @@
 #include "core/store/shadow_cache.h"
 #include "core/store/slot_memory.h"
 #include "core/store/sorted_set/sorted_value.h"
+#include "core/store/store_indexes.h"
 #include "core/store/usage/large_values.h"
 #include "core/store/value.h"
 
@@ -693,6 +694,25 @@ bool effect_needs_value(enum effect_kind kind) {
     return kind_rows[kind].types != 0 && kind != EFFECT_INTEGER_PUT;
 }
 
+/* Tells the search indexes of an effect that has been applied. */
+static __attribute__((noinline)) void tell_indexes(const struct place *place,
+                                                   const struct effect *effect) {
+    struct key_change change = {.kind = KEY_CHANGE_ANY, .field = effect->field};
+    if (effect->kind == EFFECT_KEY_EXPIRE_AT) {
+        change.kind = KEY_CHANGE_EXPIRY;
+    } else if (effect->kind == EFFECT_HASH_PUT || effect->kind == EFFECT_HASH_DELETE) {
+        change.kind = KEY_CHANGE_FIELD;
+    }
+    place->store->indexes->hooks->after_key(place, &change);
+    if (effect->kind == EFFECT_KEY_MOVE) {
+        store_indexes_after_key(&(struct place){.store = place->store,
+                                                .key = effect->field,
+                                                .hash = store_hash(place->store, effect->field),
+                                                .database = (uint32_t)effect->number,
+                                                .slot = place->slot});
+    }
+}
+
 int64_t effect_apply(struct place *place, const struct effect *effect) {
     store_charge(place->store, place->slot);
     store_raise_version(place->store, place->slot);
@@ -714,6 +734,9 @@ int64_t effect_apply(struct place *place, const struct effect *effect) {
     }
     if (UNLIKELY(place->store->journal != NULL)) {
         change_journal_add(place->store->journal, change_journal_key(place->database, place->hash));
+    }
+    if (store_has_indexes(place->store)) {
+        tell_indexes(place, effect);
     }
     return outcome;
 }
@@ -765,6 +788,7 @@ static bool flip_in_collection(struct place *place, uint64_t bit) {
         type_of(entry)->add(place->store, place->cell, buffer_span(&first.name),
                             buffer_span(&first.value));
         watch_touch(&place->store->watches, place->database, place->key, WATCH_ALL);
+        store_indexes_after_key(place);
     }
     buffer_free(&first.name);
     buffer_free(&first.value);

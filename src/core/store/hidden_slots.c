@@ -1,6 +1,7 @@
 #include "core/store/hidden_slots.h"
 
 #include "base/memory.h"
+#include "core/store/store_indexes.h"
 
 /* Sets one bit of store.hidden. */
 static void hide(struct store *store, uint32_t index) {
@@ -20,6 +21,7 @@ void store_hide_slots(struct store *store, const struct slot_set *slots) {
     if (slot_set_has(slots, SLOT_ANCHOR)) {
         hide(store, store->slot_count);
     }
+    store_indexes_after_hiding(store);
 }
 
 uint32_t store_next_hidden_slot(const struct store *store, uint32_t database, uint32_t slot) {

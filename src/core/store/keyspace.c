@@ -6,6 +6,7 @@
 #include "core/store/index_catalog.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
+#include "core/store/store_indexes.h"
 
 struct keyspace *keyspace_new(const struct store_options *options, uint32_t store_count,
                               uint32_t database_count, const uint64_t seeds[2]) {
@@ -62,6 +63,7 @@ void keyspace_spread(struct keyspace *keyspace, const struct database_set *shard
     keyspace->sharded = *sharded;
     for (uint32_t i = 0; i < keyspace->store_count; i++) {
         keyspace->stores[i]->sharded = &keyspace->sharded;
+        store_indexes_after_hiding(keyspace->stores[i]);
     }
 }
 

@@ -14,6 +14,7 @@
 #include "core/store/open_reads.h"
 #include "core/store/shadow_cache.h"
 #include "core/store/slot_memory.h"
+#include "core/store/store_indexes.h"
 #include "core/store/stream/stream_value.h"
 #include "core/store/value.h"
 
@@ -95,6 +96,9 @@ struct store *store_new(const struct store_plan *plan) {
 void store_free(struct store *store) {
     while (open_reads_exist(store)) {
         open_reads_step(store);
+    }
+    if (store_has_indexes(store)) {
+        store->indexes->hooks->drop_all(store);
     }
     for (uint32_t i = 0; i < store->database_count; i++) {
         store_flush(store, i);
@@ -434,6 +438,9 @@ uint64_t store_flush(struct store *store, uint32_t database_index) {
     const uint64_t keys = database->keys;
     database_drop(store, database_index);
     store->has_flushed = true;
+    if (store_has_indexes(store)) {
+        store->indexes->hooks->after_flush(store, database_index);
+    }
     if (store->compression != NULL) {
         compression_note_flush(store);
     }
@@ -457,6 +464,9 @@ void store_swap(struct store *store, uint32_t first, uint32_t second) {
         store->compression->sweep.marks_checked_ms = 0; /* The visits cannot find their keys. */
     }
     store->change_count++;
+    if (store_has_indexes(store)) {
+        store->indexes->hooks->after_swap(store, first, second);
+    }
 }
 
 /* Installs content in a slot that database_take_slot() has emptied. */
@@ -483,6 +493,9 @@ uint64_t store_flush_slot(struct store *store, uint32_t database_index, uint16_t
     if (content.table.root != NULL) {
         store_bury_dropped(store, &content.table);
     }
+    if (keys > 0) {
+        store_indexes_after_slot(store, database_index, slot);
+    }
     return keys;
 }
 
@@ -501,6 +514,8 @@ void store_swap_slot(struct store *store, uint32_t first, uint32_t second, uint1
     slot_put(store, store->databases[second], slot, &contents[0]);
     store->change_count++;
     cut_after_swap(store, &places[0], &places[1]);
+    store_indexes_after_slot(store, first, slot);
+    store_indexes_after_slot(store, second, slot);
 }
 
 static bool is_in_slot(uint32_t database, struct span key, void *context) {

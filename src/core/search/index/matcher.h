@@ -21,13 +21,18 @@ void matcher_free(struct matcher *matcher);
 void matcher_attach(struct matcher *matcher, const struct search_index *index);
 
 /* Writes up to `rows_max` matching rows from `*cursor` on, in ascending order, and advances the
- * cursor. Returns their number, which can be 0 before the end. */
+ * cursor. Returns their number, which can be 0 before the end. The first calls of a walk may leave
+ * the cursor as it is, but each call with work left makes progress. */
 size_t matcher_next(struct matcher *matcher, uint32_t *cursor, uint32_t *rows, size_t rows_max,
                     int64_t *work_left);
+/* Whether the row matches. Returns false for a number that no row has. */
 bool matcher_accepts(struct matcher *matcher, uint32_t row);
 
 /* ---- scores ---- */
 
+/* Only words that are not negated have scores. A word, its stem, and its stem as a word each count as
+ * a term. A prefix, suffix or infix counts as one term that only one document has. If a query has no
+ * such words, each row has the definition's score. */
 enum search_scorer { SCORER_BM25, SCORER_TFIDF };
 
 /* Scores depend on counts over all stores and shards, such as the documents that contain a word.
@@ -36,6 +41,12 @@ enum search_scorer { SCORER_BM25, SCORER_TFIDF };
 size_t matcher_counts_length(const struct matcher *matcher);
 /* Adds the counts of the attached index, and advances the cursor as matcher_next() does. */
 void matcher_count(struct matcher *matcher, uint32_t *cursor, uint64_t *counts, int64_t *work_left);
+/* Makes matcher_count() leave out the keys for which `is_hidden` returns true. That takes a walk of
+ * all rows. With NULL, all keys count. The choice must not change while an index is counted. */
+void matcher_hide(struct matcher *matcher, bool (*is_hidden)(void *context, struct span key),
+                  void *context);
+/* Returns the work of matcher_score() for a row. */
+int64_t matcher_score_work(const struct matcher *matcher, uint32_t row);
 /* Returns the score of a matching row. */
 double matcher_score(struct matcher *matcher, uint32_t row, enum search_scorer scorer,
                      const uint64_t *counts);

@@ -15,6 +15,7 @@
 #define TARN_SEARCH_INDEX_H
 
 #include "core/search/syntax/index_definition.h"
+#include "core/store/cold/cold_waker.h"
 #include "core/store/store.h"
 
 #define SEARCH_WORK_UNLIMITED (INT64_MAX / 2)
@@ -30,9 +31,13 @@ struct index_wanted {
 };
 
 /* Gives the store exactly these indexes. An index with the same database, name and source stays.
- * search_indexes_step() fills the new ones, and frees the others. */
+ * search_indexes_step() fills the new ones, and the store's graveyard frees the others. */
 void search_indexes_adopt(struct store *store, const struct index_wanted *wanted, size_t count);
-/* Settles all indexes, and frees dropped ones. Returns whether any work remains. */
+/* Sets how the store's owner learns that values have been read from disk. Without a waker, settling
+ * waits for the disk. This lasts for as long as the store has any index. */
+void search_indexes_set_waker(struct store *store, struct cold_waker waker);
+/* Settles all indexes as of the store's time. Returns whether work remains that need not wait for
+ * the disk. */
 bool search_indexes_step(struct store *store, int64_t *work_left);
 /* Returns the index with this name, or NULL. */
 struct search_index *search_index_find(const struct store *store, uint32_t database,
@@ -41,9 +46,12 @@ struct search_index *search_index_find(const struct store *store, uint32_t datab
 /* ---- one index ---- */
 
 struct index_definition *search_index_definition(const struct search_index *index);
-/* Returns a number that no other index of this store has had. Row numbers are valid only with it. */
+/* Returns a random number that identifies the index. Row numbers are valid only with it. A flush or
+ * a swap of the database replaces the index. */
 uint64_t search_index_serial(const struct search_index *index);
-/* Brings the index up to date as of `now_ms`. Returns false if the work ran out first. */
+/* Brings the index up to date as of `now_ms`, or of the store's time if that is later. Returns false
+ * if the work ran out first, or values are being read from disk. With more than half of
+ * SEARCH_WORK_UNLIMITED, it waits for the disk and returns true. */
 bool search_index_settle(struct search_index *index, int64_t now_ms, int64_t *work_left);
 
 struct index_statistics {
@@ -58,6 +66,8 @@ struct index_statistics {
 
 /* Adds the statistics of the index to `sum`. */
 void search_index_count(const struct search_index *index, struct index_statistics *sum);
+/* The same for all indexes of the store. */
+void search_indexes_count(const struct store *store, struct index_statistics *sum);
 
 /* ---- the rows of a settled index ---- */
 

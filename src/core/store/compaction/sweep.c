@@ -2,6 +2,7 @@
 
 #include "base/relocation.h"
 #include "core/store/slot_memory.h"
+#include "core/store/store_indexes.h"
 #include "core/store/type.h"
 
 #define PREFETCH_BUCKETS 8
@@ -83,6 +84,9 @@ bool sweep_step(struct store *store, struct relocation *relocation) {
     if (part == databases && !tracked_keys_relocate(store, relocation)) {
         return relocation_suspend(relocation, databases);
     }
-    return watch_table_relocate(&store->watches, relocation) ||
-           relocation_suspend(relocation, databases + 1);
+    if (part <= databases + 1 && !watch_table_relocate(&store->watches, relocation)) {
+        return relocation_suspend(relocation, databases + 1);
+    }
+    return !store_has_indexes(store) || store->indexes->hooks->relocate(store, relocation) ||
+           relocation_suspend(relocation, databases + 2);
 }

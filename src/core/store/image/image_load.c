@@ -5,6 +5,7 @@
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/image.h"
 #include "core/store/slot_memory.h"
+#include "core/store/store_indexes.h"
 #include "core/store/stream/stream_value.h"
 #include "core/store/usage/large_values.h"
 #include "core/store/value.h"
@@ -232,6 +233,11 @@ static enum image_status load_record(struct store *store, const struct image_rec
                 .store = store, .hash = load.hash, .cell = load.cell, .slot = record->slot},
             heap_bytes);
     }
+    store_indexes_after_key(&(struct place){.store = store,
+                                            .key = record->key.key,
+                                            .hash = load.hash,
+                                            .database = record->database,
+                                            .slot = record->slot});
     return status;
 }
 

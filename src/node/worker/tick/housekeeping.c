@@ -3,7 +3,9 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/search/index/search_index.h"
 #include "core/store/open_reads.h"
+#include "core/store/store_indexes.h"
 #include "node/worker/cold/compressing.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/cold/spilling.h"
@@ -39,6 +41,8 @@
 /* After IDLE_PERIODS_MIN idle periods, memory is examined only in every IDLE_PERIODS_STEP-th. */
 #define IDLE_PERIODS_MIN 5
 #define IDLE_PERIODS_STEP 10
+/* The work of one tick on search indexes, in the units of core/search/index/search_index.h. */
+#define TICK_INDEX_WORK 10000
 
 uint64_t housekeeping_period_ms(void) {
     const char *text = TARN_CHECKS ? getenv("TARN_TEST_PERIOD_MS") : NULL;
@@ -185,6 +189,17 @@ static bool has_chores(const struct worker *worker) {
            digesting_has_work(worker);
 }
 
+/* Takes a step of the store's search indexes. It precedes compressing and spilling, so that new
+ * documents are read while they are in memory. */
+static void index_step(struct worker *worker) {
+    struct store *store = worker_store(worker);
+    int64_t work_left = TICK_INDEX_WORK;
+    search_indexes_set_waker(store, cutting_waker(worker));
+    if (search_indexes_step(store, &work_left)) {
+        atomic_store(&worker->has_chores, true);
+    }
+}
+
 void housekeeping_of_store(struct worker *worker, bool is_urgent) {
     if (UNLIKELY(worker->node->worker_count > 1) &&
         !locks_take_own(worker, is_urgent || worker_has_cut(worker) || worker_has_loader(worker))) {
@@ -195,6 +210,9 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
     }
     if (open_reads_exist(worker_store(worker))) {
         long_reads_step(worker);
+    }
+    if (store_has_indexes(worker_store(worker))) {
+        index_step(worker);
     }
     removal_rebase_step(worker);
     if (UNLIKELY(node_compresses(worker->node)) &&

@@ -1,0 +1,161 @@
+/* The structures of an index, for the files of this directory.
+ *
+ * A key that an index covers has a row from its first change on. The row is hidden until its
+ * document has been read, and also while that is unsuitable.
+ *
+ *   changed key, stale slot -> MARKED --+-> NONE, or DUE if something in the document will expire
+ *                                       +-> COLD, if the value is on disk -> NONE or DUE
+ *
+ * Invariants
+ *  1. A row is in the posting list of exactly the terms in its cells and of their stems, and in the
+ *     sets of exactly the numbers in its cells. So it can be removed without the old value.
+ *  2. Between operations, every term has a row.
+ *  3. Any change of a row gives it, its page and the index a new version.
+ *  4. A row is current unless it is MARKED or COLD, its due time has come, or its slot is stale.
+ */
+#ifndef TARN_SEARCH_INDEX_PARTS_H
+#define TARN_SEARCH_INDEX_PARTS_H
+
+#include "core/search/index/search_index.h"
+#include "core/search/index/vocabulary.h"
+
+enum row_queue { ROWS_MARKED, ROWS_COLD, ROWS_DUE, ROW_QUEUES, ROWS_NONE = ROW_QUEUES };
+
+enum row_state { ROW_UNREAD, ROW_SHOWN, ROW_UNSUITABLE };
+
+/* The key follows the cells. Only a shown row has cells: first the position after each field's
+ * section, then the sections.
+ *
+ *   FIELD      SECTION
+ *   TAG        the ID of each tag
+ *   TEXT       the ID of each word in order, and ID_NONE between two values
+ *   NUMERIC    two cells for each number
+ *   VECTOR     nothing
+ *
+ * The section of a SORTABLE tag or text begins with the sort value: 0 if there is none, or else its
+ * length plus 1, and its bytes in whole cells. */
+struct index_row {
+    uint64_t version;
+    int64_t due_ms; /* the row's key in its queue; 0 unless that is ROWS_DUE */
+    uint32_t key_length;
+    uint32_t cells_count;
+    float words_weight;  /* of all words, by the weights of their fields */
+    float frequency_max; /* the same for the most frequent word or stem */
+    uint16_t slot;
+    uint8_t queue : 2;
+    uint8_t state : 2;
+    bool has_expiring_fields;
+    uint32_t cells[];
+};
+
+/* The fields' weights are summed in these parts, so that the sums are exact in any order. */
+#define WEIGHT_PARTS 1024
+
+union field_index {
+    struct pair_set numbers; /* each with its row */
+    struct vector_column *vectors;
+};
+
+struct search_index {
+    struct store *store;
+    struct index_definition *definition;
+    struct indexer *indexer; /* shared with the store's other indexes */
+    uint32_t database;
+    uint64_t serial;
+    uint64_t version;
+    size_t heap_bytes;
+    bool is_spare; /* it has followed its keys to another database, and may be adopted there */
+
+    struct id_table rows;   /* a page's flags are its shown rows */
+    struct pair_set places; /* the slot and hash of each row's key */
+    struct pair_set queues[ROW_QUEUES];
+    uint64_t documents; /* shown rows */
+    uint64_t failures;  /* unsuitable rows */
+    uint64_t words_weight_parts;
+    struct vocabulary vocabulary;
+
+    /* Slots whose keys have changed without marks. These have a bit for each slot of the store. */
+    uint64_t *stale;
+    uint64_t *hidden; /* as of the last index_follow_hiding() */
+    uint32_t stale_count;
+    struct slot_scan {
+        uint32_t slot;     /* relative to the store's first */
+        bool is_at_keys;   /* its rows have been checked */
+        uint64_t position; /* in `places`, or in the slot's table */
+    } scan;
+    int64_t clock_ms; /* the store's latest time */
+    struct index_fetch *fetch;
+    struct cold_waker waker;
+
+    struct {
+        uint32_t row;
+        uint32_t term;
+        uint32_t charged_row;
+    } burial; /* cursors */
+    union field_index fields[];
+};
+
+struct cell_run {
+    const uint32_t *cells;
+    size_t count;
+};
+
+static inline struct index_row *index_row_at(const struct search_index *index, uint32_t id) {
+    return id_table_get(&index->rows, id);
+}
+
+/* Accepts any number. */
+static inline bool index_shows_row(const struct search_index *index, uint32_t id) {
+    return id / ID_PAGE_IDS < index->rows.pages_count &&
+           (id_table_page(&index->rows, id)->flags & id_bit(id)) != 0;
+}
+
+static inline struct span index_row_key(const struct index_row *row) {
+    return span_of(row->cells + row->cells_count, row->key_length);
+}
+
+static inline size_t index_row_bytes(size_t cells_count, size_t key_length) {
+    return offsetof(struct index_row, cells) + cells_count * sizeof(uint32_t) + key_length;
+}
+
+static inline bool index_field_has_terms(const struct index_field *field) {
+    return field->type == INDEX_TAG || field->type == INDEX_TEXT;
+}
+
+/* Returns a field's section in the cells of a row. */
+static inline struct cell_run cells_section(const struct index_definition *definition,
+                                            const uint32_t *cells, uint32_t field) {
+    const uint32_t first = field == 0 ? definition->fields_count : cells[field - 1];
+    return (struct cell_run){.cells = cells + first, .count = cells[field] - first};
+}
+
+/* Returns the cells of the length and the bytes of a sort value, given its first cell. */
+static inline size_t sort_value_cells(uint32_t first_cell) {
+    return 1 + ((size_t)first_cell + sizeof(uint32_t) - 2) / sizeof(uint32_t);
+}
+
+/* Returns the section without its sort value. */
+static inline struct cell_run cells_values(const struct index_definition *definition,
+                                           const uint32_t *cells, uint32_t field) {
+    struct cell_run run = cells_section(definition, cells, field);
+    if (definition->fields[field].is_sortable &&
+        index_field_has_terms(&definition->fields[field])) {
+        const size_t skipped = sort_value_cells(run.cells[0]);
+        run = (struct cell_run){.cells = run.cells + skipped, .count = run.count - skipped};
+    }
+    return run;
+}
+
+#define NUMBER_CELLS (sizeof(double) / sizeof(uint32_t))
+
+static inline double cells_number(const uint32_t *cells) {
+    double number;
+    memcpy(&number, cells, sizeof(number));
+    return number;
+}
+
+static inline uint64_t index_row_weight_parts(const struct index_row *row) {
+    return (uint64_t)((double)row->words_weight * WEIGHT_PARTS);
+}
+
+#endif

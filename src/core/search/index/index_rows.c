@@ -1,0 +1,185 @@
+#include "core/search/index/index_rows.h"
+
+#include "core/search/document/document.h"
+#include "core/store/hidden_slots.h"
+
+struct place index_place_of(const struct search_index *index, uint16_t slot, struct span key) {
+    return (struct place){.store = index->store,
+                          .key = key,
+                          .hash = store_hash(index->store, key),
+                          .database = index->database,
+                          .slot = slot};
+}
+
+const struct entry *index_entry_at(const struct search_index *index, const struct place *place) {
+    if (store_hides(index->store, index->database, place->slot)) {
+        return NULL;
+    }
+    const struct table_cell *cell =
+        store_find(index->store, index->database, place->slot, place->hash, place->key);
+    const struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
+    return entry != NULL && document_has_type(index->definition, entry) ? entry : NULL;
+}
+
+static struct place place_of_row(const struct search_index *index, uint32_t id) {
+    const struct index_row *row = index_row_at(index, id);
+    return index_place_of(index, row->slot, index_row_key(row));
+}
+
+const struct entry *index_entry_of_row(const struct search_index *index, uint32_t id) {
+    const struct place place = place_of_row(index, id);
+    return index_entry_at(index, &place);
+}
+
+uint32_t index_row_find(const struct search_index *index, const struct place *place) {
+    const uint64_t key = index_place_key(place->slot, place->hash);
+    for (uint64_t rank = pair_set_rank(&index->places, (struct pair){.key = key});; rank++) {
+        const struct pair_run run = pair_set_read(&index->places, rank);
+        if (run.count == 0 || run.pairs[0].key != key) {
+            return ID_NONE;
+        }
+        if (span_equal(index_row_key(index_row_at(index, run.pairs[0].value)), place->key)) {
+            return run.pairs[0].value;
+        }
+    }
+}
+
+uint32_t index_row_add(struct search_index *index, const struct place *place) {
+    struct heap *heap = &index->store->heap;
+    struct index_row *row = heap_alloc(heap, index_row_bytes(0, place->key.length));
+    const struct index_row head = {.key_length = (uint32_t)place->key.length,
+                                   .slot = place->slot,
+                                   .queue = ROWS_NONE,
+                                   .state = ROW_UNREAD};
+    memcpy(row, &head, index_row_bytes(0, 0));
+    if (place->key.length > 0) {
+        memcpy(row->cells, place->key.bytes, place->key.length);
+    }
+    const uint32_t id = id_table_add(&index->rows, heap, row);
+    pair_set_add(&index->places, heap,
+                 (struct pair){.key = index_place_key(place->slot, place->hash), .value = id});
+    index_row_touch(index, id);
+    return id;
+}
+
+void index_row_remove(struct search_index *index, uint32_t id) {
+    struct heap *heap = &index->store->heap;
+    struct index_row *row = index_row_at(index, id);
+    ASSERT(row->state != ROW_SHOWN && row->cells_count == 0);
+    const struct place place = place_of_row(index, id);
+    index_row_touch(index, id);
+    index_row_set_state(index, id, ROW_UNREAD);
+    index_row_queue(index, id, ROWS_NONE);
+    pair_set_remove(&index->places, heap,
+                    (struct pair){.key = index_place_key(place.slot, place.hash), .value = id});
+    id_table_remove(&index->rows, heap, id);
+    heap_free(heap, row, index_row_bytes(0, row->key_length));
+}
+
+void index_row_touch(struct search_index *index, uint32_t id) {
+    index->version++;
+    index_row_at(index, id)->version = index->version;
+    id_table_page(&index->rows, id)->version = index->version;
+}
+
+void index_row_set_state(struct search_index *index, uint32_t id, enum row_state state) {
+    struct index_row *row = index_row_at(index, id);
+    struct id_page *page = id_table_page(&index->rows, id);
+    index->documents -= row->state == ROW_SHOWN;
+    index->failures -= row->state == ROW_UNSUITABLE;
+    row->state = state & 3U;
+    index->documents += state == ROW_SHOWN;
+    index->failures += state == ROW_UNSUITABLE;
+    page->flags = state == ROW_SHOWN ? page->flags | id_bit(id) : page->flags & ~id_bit(id);
+}
+
+static void enqueue(struct search_index *index, uint32_t id, enum row_queue queue, int64_t due_ms) {
+    struct heap *heap = &index->store->heap;
+    struct index_row *row = index_row_at(index, id);
+    if (row->queue == queue && row->due_ms == due_ms) {
+        return;
+    }
+    if (row->queue != ROWS_NONE) {
+        pair_set_remove(&index->queues[row->queue], heap,
+                        (struct pair){.key = (uint64_t)row->due_ms, .value = id});
+    }
+    row->queue = queue & 3U;
+    row->due_ms = due_ms;
+    if (queue != ROWS_NONE) {
+        pair_set_add(&index->queues[queue], heap,
+                     (struct pair){.key = (uint64_t)due_ms, .value = id});
+    }
+}
+
+void index_row_queue(struct search_index *index, uint32_t id, enum row_queue queue) {
+    ASSERT(queue != ROWS_DUE);
+    enqueue(index, id, queue, 0);
+}
+
+void index_row_schedule(struct search_index *index, uint32_t id, int64_t due_ms) {
+    enqueue(index, id, due_ms == ENTRY_NO_EXPIRY ? ROWS_NONE : ROWS_DUE, due_ms < 0 ? 0 : due_ms);
+}
+
+void index_row_put_cells(struct search_index *index, uint32_t id, struct cell_run cells) {
+    struct heap *heap = &index->store->heap;
+    struct index_row *row = index_row_at(index, id);
+    if (row->cells_count != cells.count) {
+        struct index_row *old = row;
+        row = heap_alloc(heap, index_row_bytes(cells.count, old->key_length));
+        memcpy(row, old, index_row_bytes(0, 0));
+        row->cells_count = (uint32_t)cells.count;
+        memcpy(row->cells + cells.count, index_row_key(old).bytes, old->key_length);
+        heap_free(heap, old, index_row_bytes(old->cells_count, old->key_length));
+        id_table_move(&index->rows, id, row);
+    }
+    if (cells.count > 0) {
+        memcpy(row->cells, cells.cells, cells.count * sizeof(uint32_t));
+    }
+}
+
+/* ---- what search_index.h offers ---- */
+
+bool search_index_find_row(const struct search_index *index, struct span key, uint32_t *row) {
+    const struct place place = index_place_of(index, slot_of_key(key), key);
+    *row = index_row_find(index, &place);
+    return index_shows_row(index, *row);
+}
+
+struct span search_row_key(const struct search_index *index, uint32_t row) {
+    return index_row_key(index_row_at(index, row));
+}
+
+uint64_t search_row_version(const struct search_index *index, uint32_t row) {
+    return index_shows_row(index, row) ? index_row_at(index, row)->version : 0;
+}
+
+const struct entry *search_row_entry(const struct search_index *index, uint32_t row) {
+    const struct entry *entry = index_entry_of_row(index, row);
+    ASSERT(entry != NULL);
+    return entry;
+}
+
+bool search_row_number(const struct search_index *index, uint32_t row, uint16_t field,
+                       double *number) {
+    ASSERT_IN_TESTS(index_shows_row(index, row));
+    ASSERT(index->definition->fields[field].type == INDEX_NUMERIC);
+    const struct cell_run run =
+        cells_section(index->definition, index_row_at(index, row)->cells, field);
+    if (run.count > 0) {
+        *number = cells_number(run.cells);
+    }
+    return run.count > 0;
+}
+
+bool search_row_sort_text(const struct search_index *index, uint32_t row, uint16_t field,
+                          struct span *text) {
+    ASSERT_IN_TESTS(index_shows_row(index, row));
+    ASSERT(index->definition->fields[field].is_sortable &&
+           index_field_has_terms(&index->definition->fields[field]));
+    const struct cell_run run =
+        cells_section(index->definition, index_row_at(index, row)->cells, field);
+    if (run.cells[0] != 0) {
+        *text = span_of(run.cells + 1, run.cells[0] - 1);
+    }
+    return run.cells[0] != 0;
+}

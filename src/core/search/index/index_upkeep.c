@@ -1,0 +1,290 @@
+#include "core/search/index/index_upkeep.h"
+
+#include "core/search/document/document.h"
+#include "core/search/index/index_fetch.h"
+#include "core/search/index/index_rows.h"
+#include "core/search/index/indexer.h"
+#include "core/store/hash/expiring_value.h"
+#include "core/store/hidden_slots.h"
+
+#define SLOT_WORK 5
+#define KEY_WORK 5
+#define LOOKUP_WORK 30
+/* If the store's time goes back by more than this, the clock has been set. */
+#define CLOCK_STEP_MS 1000
+
+static uint64_t queued(const struct search_index *index, enum row_queue queue) {
+    return pair_set_count(&index->queues[queue]);
+}
+
+/* ---- rows ---- */
+
+static void queue_row(struct search_index *index, uint32_t id, enum row_queue queue) {
+    index_charge_begin(index, index_row_at(index, id)->slot);
+    index_row_queue(index, id, queue);
+    index_charge_end(index);
+}
+
+/* Makes the first row of a queue current, or else queues it as COLD. Inside a command no cold value
+ * is read, because decoding a compressed hash could change the shapes that the command uses. */
+static int64_t refresh_first(struct search_index *index, enum row_queue queue, int64_t now_ms,
+                             bool is_in_command) {
+    const uint32_t id = pair_set_first(&index->queues[queue]).value;
+    const struct entry *entry = index_entry_of_row(index, id);
+    if (entry == NULL ||
+        (entry_expiry(entry) != ENTRY_NO_EXPIRY && entry_expiry(entry) <= now_ms)) {
+        return indexer_remove(index, id);
+    }
+    if (is_in_command ? entry_is_cold(entry) : entry_is_on_disk(entry)) {
+        queue_row(index, id, ROWS_COLD);
+        return LOOKUP_WORK;
+    }
+    return indexer_read(index, id, &(struct row_source){.entry = entry, .now_ms = now_ms});
+}
+
+/* Marks a key's row. With ID_NONE, the row is created. */
+static void mark(struct search_index *index, const struct place *place, uint32_t id) {
+    index_charge_begin(index, place->slot);
+    id = id == ID_NONE ? index_row_add(index, place) : id;
+    index_row_touch(index, id);
+    index_row_queue(index, id, ROWS_MARKED);
+    index_charge_end(index);
+}
+
+/* Keys and fields that had expired are valid again if the clock is set back. */
+static void follow_clock(struct search_index *index) {
+    const int64_t now_ms = index->store->now_ms;
+    if (now_ms < index->clock_ms - CLOCK_STEP_MS) {
+        index_note_all(index);
+        index->clock_ms = now_ms;
+    }
+    index->clock_ms = now_ms > index->clock_ms ? now_ms : index->clock_ms;
+}
+
+static bool has_identifier(const struct index_definition *definition, struct span identifier) {
+    for (uint32_t i = 0; i < definition->fields_count; i++) {
+        if (span_equal(definition->fields[i].identifier, identifier)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Applies a change to a row if that is possible without reading the value. */
+static bool apply_unread(struct search_index *index, uint32_t id, const struct entry *entry,
+                         const struct key_change *change) {
+    const struct index_row *row = index_row_at(index, id);
+    if (row->queue == ROWS_MARKED) {
+        return true;
+    }
+    if (row->queue == ROWS_COLD || row->has_expiring_fields || change->kind == KEY_CHANGE_ANY) {
+        return false;
+    }
+    if (change->kind == KEY_CHANGE_FIELD) {
+        return !entry_is_expiring_hash(entry) && !has_identifier(index->definition, change->field);
+    }
+    index_charge_begin(index, row->slot);
+    index_row_schedule(index, id, entry_expiry(entry));
+    index_charge_end(index);
+    return true;
+}
+
+void index_note_key(struct search_index *index, const struct place *place,
+                    const struct key_change *change) {
+    const struct entry *entry = index_entry_at(index, place);
+    const uint32_t id = index_row_find(index, place);
+    if (entry == NULL) {
+        if (id != ID_NONE) {
+            indexer_remove(index, id);
+        }
+    } else if (id != ID_NONE && apply_unread(index, id, entry, change)) {
+        index_row_touch(index, id);
+    } else {
+        if (queued(index, ROWS_MARKED) >= INDEX_MARKS_MAX) {
+            follow_clock(index);
+            refresh_first(index, ROWS_MARKED, index->store->now_ms, true);
+        }
+        mark(index, place, id);
+    }
+}
+
+/* ---- stale slots ---- */
+
+static bool has_bit(const uint64_t *bits, uint32_t slot) {
+    return (bits[slot / 64] >> slot % 64 & 1) != 0;
+}
+
+static void flip_bit(uint64_t *bits, uint32_t slot) {
+    bits[slot / 64] ^= UINT64_C(1) << slot % 64;
+}
+
+void index_note_slot(struct search_index *index, uint16_t slot) {
+    const uint32_t relative = slot - index->store->slot_first;
+    if (!has_bit(index->stale, relative)) {
+        flip_bit(index->stale, relative);
+        index->stale_count++;
+    }
+    if (index->scan.slot == relative) {
+        index->scan = (struct slot_scan){.slot = relative};
+    }
+}
+
+void index_note_all(struct search_index *index) {
+    for (uint32_t slot = 0; (slot = store_next_slot(index->store, index->database, slot)) < SLOTS;
+         slot++) {
+        index_note_slot(index, (uint16_t)slot);
+    }
+}
+
+void index_follow_hiding(struct search_index *index) {
+    const struct store *store = index->store;
+    for (uint32_t i = 0; i < store->slot_count; i++) {
+        const uint16_t slot = (uint16_t)(store->slot_first + i);
+        if (store_hides(store, index->database, slot) != has_bit(index->hidden, i)) {
+            flip_bit(index->hidden, i);
+            const struct table *table = store_table(store, index->database, slot);
+            if (table != NULL && table->element_count > 0) {
+                index_note_slot(index, slot);
+            }
+        }
+    }
+}
+
+/* Moves the scan to the next stale slot, unless it is in one. There must be one. */
+static void seek_stale(struct search_index *index) {
+    uint32_t slot = index->scan.slot;
+    while (!has_bit(index->stale, slot)) {
+        slot = index->stale[slot / 64] >> slot % 64 == 0 ? (slot / 64 + 1) * 64 : slot + 1;
+        slot = slot < index->store->slot_count ? slot : 0;
+    }
+    if (slot != index->scan.slot) {
+        index->scan = (struct slot_scan){.slot = slot};
+    }
+}
+
+/* Removes the slot's next row if its key is gone. The position is a key in `places`, so all rows
+ * with one key are checked in one step. */
+static int64_t scan_rows(struct search_index *index, uint16_t slot) {
+    struct pair next = {.key = index_place_key(slot, 0) + index->scan.position};
+    int64_t work = SLOT_WORK;
+    for (bool is_first = true;; is_first = false) {
+        const struct pair_run run =
+            pair_set_read(&index->places, pair_set_rank(&index->places, next));
+        if (run.count == 0 || run.pairs[0].key >= index_place_key(slot + 1U, 0)) {
+            index->scan.is_at_keys = true;
+            index->scan.position = 0;
+            return work;
+        }
+        if (!is_first && run.pairs[0].key != next.key) {
+            index->scan.position = run.pairs[0].key - index_place_key(slot, 0);
+            return work;
+        }
+        next = run.pairs[0];
+        work += LOOKUP_WORK;
+        if (index_entry_of_row(index, next.value) == NULL) {
+            work += indexer_remove(index, next.value);
+        }
+        next.value++;
+    }
+}
+
+struct key_scan {
+    struct search_index *index;
+    uint16_t slot;
+    int64_t work;
+};
+
+static void scan_key(void *element, void *context) {
+    struct key_scan *scan = context;
+    struct search_index *index = scan->index;
+    const struct span key = entry_key(element);
+    scan->work += KEY_WORK;
+    if (document_has_type(index->definition, element) &&
+        index_definition_covers(index->definition, key)) {
+        const struct place place = index_place_of(index, scan->slot, key);
+        mark(index, &place, index_row_find(index, &place));
+        scan->work += LOOKUP_WORK;
+    }
+}
+
+/* Marks the keys of the slot's next bucket. After the last one, the slot is no longer stale. */
+static int64_t scan_keys(struct search_index *index, uint16_t slot) {
+    const struct table *table = store_table(index->store, index->database, slot);
+    struct key_scan scan = {.index = index, .slot = slot, .work = SLOT_WORK};
+    index->scan.position = table == NULL || store_hides(index->store, index->database, slot)
+                               ? 0
+                               : table_scan(table, index->scan.position, scan_key, &scan);
+    if (index->scan.position == 0) {
+        index->scan.is_at_keys = false;
+        flip_bit(index->stale, index->scan.slot);
+        index->stale_count--;
+    }
+    return scan.work;
+}
+
+static int64_t scan_step(struct search_index *index) {
+    seek_stale(index);
+    const uint16_t slot = (uint16_t)(index->store->slot_first + index->scan.slot);
+    return index->scan.is_at_keys ? scan_keys(index, slot) : scan_rows(index, slot);
+}
+
+uint64_t index_keys_to_scan(const struct search_index *index) {
+    uint64_t keys = queued(index, ROWS_COLD);
+    for (uint32_t i = 0, left = index->stale_count; left > 0; i++) {
+        if (has_bit(index->stale, i)) {
+            const struct table *table = store_table(index->store, index->database,
+                                                    (uint16_t)(index->store->slot_first + i));
+            keys += table == NULL ? 0 : table->element_count;
+            left--;
+        }
+    }
+    return keys;
+}
+
+/* ---- settling ---- */
+
+/* The scan goes on while a fetch is read, until it has found the rows of the next one. */
+static bool may_scan(const struct search_index *index) {
+    return index->stale_count > 0 && queued(index, ROWS_COLD) < (uint64_t)2 * INDEX_FETCH_ROWS_MAX;
+}
+
+static int64_t first_due_ms(const struct search_index *index) {
+    return queued(index, ROWS_DUE) == 0 ? INT64_MAX
+                                        : (int64_t)pair_set_first(&index->queues[ROWS_DUE]).key;
+}
+
+int64_t index_next_work_ms(const struct search_index *index) {
+    const bool can_work = queued(index, ROWS_MARKED) > 0 || may_scan(index) ||
+                          (queued(index, ROWS_COLD) > 0 && !index_fetch_is_waiting(index));
+    return can_work ? INT64_MIN : first_due_ms(index);
+}
+
+bool search_index_settle(struct search_index *index, int64_t now_ms, int64_t *work_left) {
+    const bool may_block = *work_left > SEARCH_WORK_UNLIMITED / 2;
+    now_ms = now_ms > index->store->now_ms ? now_ms : index->store->now_ms;
+    follow_clock(index);
+    /* The marks of writes cost the caller nothing. Otherwise steady writes could starve a search. */
+    for (int i = 0; i < INDEX_MARKS_MAX && queued(index, ROWS_MARKED) > 0; i++) {
+        refresh_first(index, ROWS_MARKED, now_ms, false);
+    }
+    for (;;) {
+        const bool is_marked = queued(index, ROWS_MARKED) > 0;
+        const bool is_due = queued(index, ROWS_DUE) > 0 && first_due_ms(index) <= now_ms;
+        if (!is_marked && !is_due && index->stale_count == 0 && queued(index, ROWS_COLD) == 0) {
+            index_fetch_drop(index);
+            return true;
+        }
+        if (*work_left <= 0) {
+            return false;
+        }
+        if (is_marked || is_due) {
+            *work_left -= refresh_first(index, is_marked ? ROWS_MARKED : ROWS_DUE, now_ms, false);
+        } else if (may_scan(index)) {
+            *work_left -= scan_step(index);
+        } else if (may_block || !index_fetch_is_waiting(index)) {
+            *work_left -= index_fetch_step(index, now_ms, may_block);
+        } else {
+            return false;
+        }
+    }
+}

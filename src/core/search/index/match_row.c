@@ -1,0 +1,175 @@
+#define _GNU_SOURCE 1
+
+#include "core/search/index/match_row.h"
+
+#define LOOKUP_WORK 10
+#define CELLS_PER_WORK 4
+
+bool match_text(const struct query_node *node, struct span text) {
+    const struct span part = node->text;
+    if (text.length < part.length) {
+        return false;
+    }
+    switch (node->affix) {
+    case QUERY_PREFIX:
+        return span_starts_with(text, part);
+    case QUERY_SUFFIX:
+        return span_equal(span_of(text.bytes + text.length - part.length, part.length), part);
+    case QUERY_INFIX:
+        return memmem(text.bytes, text.length, part.bytes, part.length) != NULL;
+    default:
+        return span_equal(text, part);
+    }
+}
+
+static uint32_t find_term(struct matcher *matcher, uint16_t space, struct span text) {
+    if (text.length == 0) {
+        return ID_NONE;
+    }
+    const struct term *term = vocabulary_find(&matcher->index->vocabulary,
+                                              (struct term_name){.space = space, .text = text});
+    matcher->work += LOOKUP_WORK;
+    return term == NULL ? ID_NONE : term->id;
+}
+
+const uint32_t *match_word_terms(struct matcher *matcher, uint32_t node) {
+    const struct query_node *word = &matcher->query->nodes[node];
+    struct match_node *known = &matcher->nodes[node];
+    if (known->attachment != matcher->attachment) {
+        known->attachment = matcher->attachment;
+        known->terms[FORM_WORD] = find_term(matcher, SPACE_WORDS, word->text);
+        known->terms[FORM_STEM_AS_WORD] = span_equal(word->stem, word->text)
+                                              ? ID_NONE
+                                              : find_term(matcher, SPACE_WORDS, word->stem);
+        known->terms[FORM_STEM] = find_term(matcher, SPACE_STEMS, word->stem);
+    }
+    return known->terms;
+}
+
+struct word_test match_word_test(struct matcher *matcher, uint32_t node, uint32_t field) {
+    const struct query_node *word = &matcher->query->nodes[node];
+    struct word_test test = {.vocabulary = &matcher->index->vocabulary};
+    if (word->affix != QUERY_WHOLE) {
+        test.affix = word;
+        return test;
+    }
+    memcpy(test.terms, match_word_terms(matcher, node), sizeof(test.terms));
+    if (matcher->definition->fields[field].has_no_stems) {
+        test.terms[FORM_STEM_AS_WORD] = ID_NONE;
+        test.terms[FORM_STEM] = ID_NONE;
+    }
+    return test;
+}
+
+static struct cell_run values_of(struct matcher *matcher, const struct index_row *row,
+                                 uint32_t field) {
+    const struct cell_run run = cells_values(matcher->definition, row->cells, field);
+    matcher->work += 1 + (int64_t)(run.count / CELLS_PER_WORK);
+    return run;
+}
+
+static bool has_tag(struct matcher *matcher, const struct query_node *node,
+                    const struct index_row *row) {
+    const struct cell_run run = values_of(matcher, row, node->fields[0]);
+    for (size_t i = 0; i < run.count; i++) {
+        if (match_text(node,
+                       term_text(vocabulary_term(&matcher->index->vocabulary, run.cells[i])))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_number(struct matcher *matcher, const struct query_node *node,
+                       const struct index_row *row) {
+    const struct cell_run run = values_of(matcher, row, node->fields[0]);
+    for (size_t i = 0; i < run.count; i += NUMBER_CELLS) {
+        const double number = cells_number(run.cells + i);
+        if (number >= node->min && number <= node->max) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_word(struct matcher *matcher, uint32_t node, const struct index_row *row) {
+    const struct query_node *word = &matcher->query->nodes[node];
+    for (uint32_t i = 0; i < word->fields_count; i++) {
+        const struct word_test test = match_word_test(matcher, node, word->fields[i]);
+        const struct cell_run run = values_of(matcher, row, word->fields[i]);
+        for (size_t at = 0; at < run.count; at++) {
+            if (word_test_forms(&test, run.cells[at]) != 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Whether the cells begin with the words of a phrase. */
+static bool begins_phrase(struct matcher *matcher, uint32_t phrase, const uint32_t *cells) {
+    for (uint32_t word = match_first_node(matcher, phrase); word < phrase; word++, cells++) {
+        if (*cells == ID_NONE || *cells != match_word_terms(matcher, word)[FORM_WORD]) {
+            return false;
+        }
+        matcher->work++;
+    }
+    return true;
+}
+
+static bool has_phrase(struct matcher *matcher, uint32_t phrase, const struct index_row *row) {
+    const uint32_t first = match_first_node(matcher, phrase);
+    const struct query_node *word = &matcher->query->nodes[first];
+    const uint32_t first_term = match_word_terms(matcher, first)[FORM_WORD];
+    for (uint32_t i = 0; i < word->fields_count; i++) {
+        const struct cell_run run = values_of(matcher, row, word->fields[i]);
+        for (size_t at = 0; at + (phrase - first) <= run.count; at++) {
+            if (run.cells[at] == first_term && begins_phrase(matcher, phrase, run.cells + at)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* A phrase counts as a leaf. */
+static bool match_leaf(struct matcher *matcher, uint32_t node, const struct index_row *row) {
+    const struct query_node *leaf = &matcher->query->nodes[node];
+    matcher->work++;
+    switch (leaf->op) {
+    case QUERY_TAG:
+        return has_tag(matcher, leaf, row);
+    case QUERY_RANGE:
+        return has_number(matcher, leaf, row);
+    case QUERY_WORD:
+        return has_word(matcher, node, row);
+    case QUERY_PHRASE:
+        return has_phrase(matcher, node, row);
+    default:
+        ASSERT(leaf->op == QUERY_ALL || leaf->op == QUERY_NONE);
+        return leaf->op == QUERY_ALL;
+    }
+}
+
+/* An operand that decides its parent, or is its last one, gives the parent its result. So no stack
+ * is needed. */
+bool match_row(struct matcher *matcher, uint32_t node, const struct index_row *row) {
+    const struct query_node *nodes = matcher->query->nodes;
+    for (uint32_t at = match_first_node(matcher, node);; at++) {
+        if (at != node && nodes[matcher->nodes[at].parent].op == QUERY_PHRASE) {
+            at = matcher->nodes[at].parent;
+        }
+        bool matches = match_leaf(matcher, at, row);
+        while (at != node) {
+            const uint32_t parent = matcher->nodes[at].parent;
+            if (at + 1 != parent && matches != (nodes[parent].op == QUERY_OR)) {
+                break;
+            }
+            matches = matches != (nodes[parent].op == QUERY_NOT);
+            at = parent;
+        }
+        if (at == node) {
+            return matches;
+        }
+    }
+}

@@ -1,0 +1,277 @@
+/* The scores of rows. Source: Redis' documentation, "Scoring documents"; for BM25, S. Robertson and
+ * H. Zaragoza, The Probabilistic Relevance Framework, 2009.
+ *
+ * A score is computed from the row and from integer counts, always in the order of the query and of
+ * the row's words. So it does not depend on how the documents are divided among stores.
+ */
+#include "core/search/index/match_row.h"
+
+#include <math.h>
+
+#define BM25_K1 1.2
+#define BM25_B 0.75
+
+#define ROW_WORK 10
+#define WORD_WORK 5
+#define CELLS_PER_WORK 2
+
+static bool is_scored_word(const struct matcher *matcher, uint32_t node) {
+    return matcher->query->nodes[node].op == QUERY_WORD && matcher->nodes[node].has_scored_words;
+}
+
+static bool is_counted_word(const struct matcher *matcher, uint32_t node) {
+    return is_scored_word(matcher, node) && matcher->query->nodes[node].affix == QUERY_WHOLE;
+}
+
+/* ---- counts ---- */
+
+size_t matcher_counts_length(const struct matcher *matcher) {
+    return matcher->scored_words_count == 0 ? 0 : matcher->counts_length;
+}
+
+void matcher_hide(struct matcher *matcher, bool (*is_hidden)(void *context, struct span key),
+                  void *context) {
+    matcher->is_hidden = is_hidden;
+    matcher->hiding_context = context;
+}
+
+static bool has_row(const struct term *term, uint32_t row) {
+    const uint32_t rank = term_rank(term, row);
+    return rank < term->rows_count && term_read(term, rank).rows[0] == row;
+}
+
+/* Adds the documents of each form of a word: all, or with a row, only that one. */
+static void count_word(struct matcher *matcher, uint32_t node, uint32_t row, uint64_t *counts) {
+    const uint32_t *terms = match_word_terms(matcher, node);
+    for (uint32_t form = 0; form < WORD_FORMS; form++) {
+        if (terms[form] != ID_NONE) {
+            const struct term *term = vocabulary_term(&matcher->index->vocabulary, terms[form]);
+            counts[matcher->nodes[node].counts_at + form] +=
+                row == ID_NONE ? term->rows_count : has_row(term, row);
+            matcher->work += WORD_WORK;
+        }
+    }
+}
+
+/* Counts all documents for one node. Returns the next cursor. */
+static uint32_t count_node(struct matcher *matcher, uint32_t node, uint64_t *counts) {
+    if (node == 0) {
+        counts[MATCH_COUNT_DOCUMENTS] += matcher->index->documents;
+        counts[MATCH_COUNT_WEIGHT_PARTS] += matcher->index->words_weight_parts;
+    }
+    if (is_counted_word(matcher, node)) {
+        count_word(matcher, node, ID_NONE, counts);
+    }
+    return node + 1 == matcher->query->nodes_count ? MATCHER_END : node + 1;
+}
+
+/* Counts one row for all nodes, unless it is hidden. Returns the next cursor. */
+static uint32_t count_row(struct matcher *matcher, uint32_t id, uint64_t *counts) {
+    const struct search_index *index = matcher->index;
+    if (index_shows_row(index, id)) {
+        const struct index_row *row = index_row_at(index, id);
+        matcher->work += ROW_WORK;
+        if (!matcher->is_hidden(matcher->hiding_context, index_row_key(row))) {
+            counts[MATCH_COUNT_DOCUMENTS]++;
+            counts[MATCH_COUNT_WEIGHT_PARTS] += index_row_weight_parts(row);
+            for (uint32_t node = 0; node < matcher->query->nodes_count; node++) {
+                if (is_counted_word(matcher, node)) {
+                    count_word(matcher, node, id, counts);
+                }
+            }
+            matcher->work += matcher->query->nodes_count / CELLS_PER_WORK;
+        }
+    }
+    return id / ID_PAGE_IDS >= index->rows.pages_count ? MATCHER_END : id + 1;
+}
+
+void matcher_count(struct matcher *matcher, uint32_t *cursor, uint64_t *counts,
+                   int64_t *work_left) {
+    if (matcher->scored_words_count == 0) {
+        *cursor = MATCHER_END;
+    }
+    while (*cursor != MATCHER_END && *work_left > 0) {
+        *cursor = matcher->is_hidden == NULL ? count_node(matcher, *cursor, counts)
+                                             : count_row(matcher, *cursor, counts);
+        *work_left -= 1 + match_take_work(matcher);
+    }
+}
+
+/* ---- scores ---- */
+
+struct scoring {
+    struct matcher *matcher;
+    const struct index_row *row;
+    enum search_scorer scorer;
+    const uint64_t *counts;
+};
+
+/* Returns the score of a term with this weighted frequency in the row. The counts may be older than
+ * the row, so they may lack it. */
+static double term_score(const struct scoring *scoring, double frequency, uint64_t having_count) {
+    const uint64_t documents_count = scoring->counts[MATCH_COUNT_DOCUMENTS];
+    const double having = (double)(having_count == 0 ? 1 : having_count);
+    const double documents = fmax((double)documents_count, having);
+    if (scoring->scorer == SCORER_TFIDF) {
+        return frequency * logb(1 + (documents + 1) / having);
+    }
+    const double mean_weight =
+        (double)scoring->counts[MATCH_COUNT_WEIGHT_PARTS] / WEIGHT_PARTS / documents;
+    const double length = mean_weight == 0 ? 1 : (double)scoring->row->words_weight / mean_weight;
+    return log(1 + (documents - having + 0.5) / (having + 0.5)) * frequency * (BM25_K1 + 1) /
+           (frequency + BM25_K1 * (1 - BM25_B + BM25_B * length));
+}
+
+/* Sets whether the row has the word, and the word's score. */
+static void score_word(const struct scoring *scoring, uint32_t node) {
+    struct matcher *matcher = scoring->matcher;
+    const struct query_node *word = &matcher->query->nodes[node];
+    struct match_node *known = &matcher->nodes[node];
+    double frequencies[WORD_FORMS] = {0};
+    known->matches = false;
+    for (uint32_t i = 0; i < word->fields_count; i++) {
+        const struct word_test test = match_word_test(matcher, node, word->fields[i]);
+        const struct cell_run run =
+            cells_values(matcher->definition, scoring->row->cells, word->fields[i]);
+        for (size_t at = 0; at < run.count; at++) {
+            for (unsigned left = word_test_forms(&test, run.cells[at]); left != 0;
+                 left &= left - 1) {
+                frequencies[__builtin_ctz(left)] +=
+                    matcher->definition->fields[word->fields[i]].weight;
+                known->matches = true;
+            }
+        }
+    }
+    known->score = 0;
+    for (uint32_t form = 0; form < WORD_FORMS; form++) {
+        if (frequencies[form] > 0) {
+            const uint64_t having =
+                word->affix == QUERY_WHOLE ? scoring->counts[known->counts_at + form] : 1;
+            known->score += term_score(scoring, frequencies[form], having);
+        }
+    }
+}
+
+/* Sets `matches` of an AND or an OR whose operands with scored words have theirs. */
+static void match_operator(const struct scoring *scoring, uint32_t node) {
+    struct matcher *matcher = scoring->matcher;
+    const bool is_union = matcher->query->nodes[node].op == QUERY_OR;
+    bool matches = !is_union;
+    for (uint32_t end = node; end > match_first_node(matcher, node) && matches != is_union;
+         end = match_first_node(matcher, end - 1)) {
+        matches = matcher->nodes[end - 1].has_scored_words
+                      ? matcher->nodes[end - 1].matches
+                      : match_row(matcher, end - 1, scoring->row);
+    }
+    matcher->nodes[node].matches = matches;
+}
+
+/* Evaluates all nodes with scored words, the operands first. The row is known to match the root. */
+static void match_scored_nodes(const struct scoring *scoring) {
+    struct matcher *matcher = scoring->matcher;
+    for (uint32_t node = 0; node < matcher->query->nodes_count; node++) {
+        struct match_node *known = &matcher->nodes[node];
+        const enum query_operator op = matcher->query->nodes[node].op;
+        if (!known->has_scored_words) {
+            continue;
+        }
+        if (op == QUERY_WORD) {
+            score_word(scoring, node);
+        } else if (known->parent == NODE_NONE || matcher->nodes[known->parent].is_conjunction) {
+            known->matches = true;
+        } else if (op == QUERY_PHRASE) {
+            known->matches = match_row(matcher, node, scoring->row);
+        } else {
+            match_operator(scoring, node);
+        }
+    }
+}
+
+static bool has_field(const struct query_node *word, uint32_t field) {
+    for (uint32_t i = 0; i < word->fields_count; i++) {
+        if (word->fields[i] == field) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the least distance between two words of the row, whose texts count as concatenated. */
+static double distance_of(const struct scoring *scoring, const uint32_t words[2]) {
+    struct matcher *matcher = scoring->matcher;
+    uint64_t position = 0;
+    uint64_t last[2] = {0};
+    uint64_t least = UINT64_MAX;
+    for (uint32_t field = 0; field < matcher->definition->fields_count; field++) {
+        if (matcher->definition->fields[field].type != INDEX_TEXT) {
+            continue;
+        }
+        const struct cell_run run = cells_values(matcher->definition, scoring->row->cells, field);
+        const struct word_test tests[2] = {match_word_test(matcher, words[0], field),
+                                           match_word_test(matcher, words[1], field)};
+        const bool counts[2] = {has_field(&matcher->query->nodes[words[0]], field),
+                                has_field(&matcher->query->nodes[words[1]], field)};
+        for (size_t at = 0; at < run.count; at++) {
+            position++;
+            for (int i = 0; i < 2; i++) {
+                if (counts[i] && word_test_forms(&tests[i], run.cells[at]) != 0) {
+                    last[i] = position;
+                    const uint64_t distance = position - last[1 - i];
+                    least = last[1 - i] != 0 && distance < least ? distance : least;
+                }
+            }
+        }
+    }
+    return least == UINT64_MAX ? 0 : (double)least;
+}
+
+/* Sums the scores of the words whose ancestors all match. TFIDF is divided by the row's highest
+ * frequency, and by the distances between consecutive words. */
+static double sum_scores(const struct scoring *scoring) {
+    struct matcher *matcher = scoring->matcher;
+    double sum = 0;
+    double squared_distances = 0;
+    uint32_t later_word = NODE_NONE;
+    for (uint32_t end = matcher->query->nodes_count; end > 0;) {
+        const uint32_t node = end - 1;
+        const bool is_skipped =
+            !matcher->nodes[node].has_scored_words || !matcher->nodes[node].matches;
+        end = is_skipped ? match_first_node(matcher, node) : node;
+        if (!is_skipped && is_scored_word(matcher, node)) {
+            sum += matcher->nodes[node].score;
+            if (scoring->scorer == SCORER_TFIDF && later_word != NODE_NONE) {
+                const double distance = distance_of(scoring, (uint32_t[]){node, later_word});
+                squared_distances += distance * distance;
+            }
+            later_word = node;
+        }
+    }
+    if (scoring->scorer == SCORER_TFIDF && scoring->row->frequency_max > 0) {
+        sum = sum / (double)scoring->row->frequency_max / fmax(1, floor(sqrt(squared_distances)));
+    }
+    return sum;
+}
+
+int64_t matcher_score_work(const struct matcher *matcher, uint32_t row) {
+    if (matcher->scored_words_count == 0) {
+        return 0;
+    }
+    const int64_t cells = index_row_at(matcher->index, row)->cells_count;
+    return matcher->query->nodes_count +
+           (int64_t)matcher->scored_words_count * (WORD_WORK + cells / CELLS_PER_WORK);
+}
+
+double matcher_score(struct matcher *matcher, uint32_t row, enum search_scorer scorer,
+                     const uint64_t *counts) {
+    if (matcher->scored_words_count == 0) {
+        return matcher->definition->score;
+    }
+    const struct scoring scoring = {.matcher = matcher,
+                                    .row = index_row_at(matcher->index, row),
+                                    .scorer = scorer,
+                                    .counts = counts};
+    match_scored_nodes(&scoring);
+    const double score = sum_scores(&scoring) * matcher->definition->score;
+    matcher->work = 0;
+    return score;
+}
