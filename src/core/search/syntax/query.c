@@ -302,8 +302,7 @@ static bool begin_operand(struct group_stack *stack, struct operand *operand) {
 /* ---- from a condition to the start of the next operand ---- */
 
 static bool is_at_attributes(const struct lexer *lexer) {
-    return lexer->token.kind == TOKEN_ARROW &&
-           lexer_byte(lexer, lexer_skip_space(lexer, lexer->token.end)) == '{';
+    return lexer->token.kind == TOKEN_ARROW && lexer_byte(lexer, lexer->token.end) == '{';
 }
 
 /* Adds the operand to its group, and closes all groups that end here. */

@@ -162,7 +162,7 @@ static bool read_token(struct lexer *lexer, size_t start, struct token *token) {
         return token->text.length > 0;
     } else if (first == '=' && second == '>') {
         token->kind = TOKEN_ARROW;
-        token->end = start + 2;
+        token->end = lexer_skip_space(lexer, start + 2);
     } else if (first != '\0' && strchr("()[]{}|-:;*~%\"", first) != NULL) {
         token->kind = TOKEN_SYMBOL;
         token->end = start + 1;

@@ -17,7 +17,7 @@ enum token_kind {
     TOKEN_PARAMETER, /* the text is without the $ */
     TOKEN_FIELD,     /* the text is without the @ */
     TOKEN_PATTERN,   /* w'...' */
-    TOKEN_ARROW,     /* => */
+    TOKEN_ARROW,     /* => and the white space after it */
     TOKEN_SYMBOL,    /* one of ( ) [ ] { } | - : ; * ~ % and an unmatched " */
 };
 
