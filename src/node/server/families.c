@@ -1,5 +1,6 @@
 #include "core/commands/families.h"
 #include "core/search/commands/search_define.h"
+#include "core/search/commands/search_read.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/sentinel.h"
 #include "node/moves/migrate/migrate.h"
@@ -25,7 +26,8 @@ const struct command *const server_command_families[] = {
     replconf_commands,     psync_commands,      wait_commands,          cluster_commands,
     function_commands,     failover_commands,   migrate_commands,       eval_commands,
     script_commands,       fcall_commands,      acl_commands,           hot_key_commands,
-    undo_commands,         sentinel_commands,   search_define_commands,
+    undo_commands,         sentinel_commands,   search_define_commands, search_read_commands,
+    search_info_commands,
 };
 
 const size_t server_command_families_count =

@@ -21,11 +21,8 @@
 /* Estimates, in the units of core/search/index/search_index.h. */
 #define MATCH_WORK 3
 #define PERMISSION_WORK 6
-#define SCORE_WORK 6
 #define CANDIDATE_WORK 12
 #define HIT_WORK 30
-
-void matcher_hide(struct matcher *, bool (*)(void *context, struct span key), void *context);
 
 enum phase { PHASE_COUNT, PHASE_SCAN, PHASE_SORT, PHASE_LOAD, PHASE_WRITE, PHASE_REPLY, PHASE_END };
 
@@ -40,6 +37,7 @@ struct search {
     enum phase phase;
     bool has_paused; /* the stores may have changed since the search began */
     bool is_eager;
+    bool checks_keys;     /* the user may not read all keys of the index */
     size_t checked_bytes; /* the memory is checked again at this size */
 
     /* The place of count and scan. */
@@ -55,8 +53,7 @@ struct search {
     /* For the current run. */
     struct call *call;
     struct search_host *host;
-    bool checks_keys;
-    bool is_stale; /* an index is not the one with which the search began */
+    bool is_stale; /* an index has been replaced, or `checks_keys` is no longer right */
     unsigned awaited_count;
 
     uint64_t serials[]; /* of the index in each store */
@@ -204,7 +201,7 @@ static bool rank_row(struct search *search, struct rank *rank) {
         return false;
     }
     if (request->needs_scores) {
-        search->host->work_left -= SCORE_WORK;
+        search->host->work_left -= matcher_score_work(search->matcher, reader->row);
         rank->score = matcher_score(search->matcher, reader->row, request->scorer, search->counts);
     }
     if (request->order.criterion == HITS_BY_VALUE && request->limit != 0) {
@@ -522,9 +519,11 @@ void search_resume(struct call *call) {
     struct search *search = host->state;
     search->call = call;
     search->host = host;
-    search->checks_keys = search_host_confines(host, search->request->definition);
+    search->is_stale =
+        search->has_paused &&
+        search->checks_keys != search_host_confines(host, search->request->definition);
     search->awaited_count = 0;
-    while (search->phase != PHASE_END && phases[search->phase](search)) {
+    while (!search->is_stale && search->phase != PHASE_END && phases[search->phase](search)) {
     }
     if (search->is_stale) {
         search_free(search);
@@ -548,6 +547,7 @@ static struct search *search_new(struct call *call, struct search_request *reque
         .reader.request = request,
         .phase = PHASE_SCAN,
         .checked_bytes = REPLY_UNCHECKED_BYTES,
+        .checks_keys = search_host_confines(call->environment->search_host, request->definition),
         .call = call,
     };
     search_output_init(&search->output, request);
