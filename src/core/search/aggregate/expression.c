@@ -315,7 +315,7 @@ static double calculate(enum opcode opcode, const double operands[2]) {
     case OP_DIVIDE:
         return operands[0] / operands[1];
     case OP_MODULO:
-        return fmod(operands[0], operands[1]);
+        return fmod(trunc(operands[0]), trunc(operands[1])); /* as in RediSearch */
     default:
         return pow(operands[0], operands[1]);
     }

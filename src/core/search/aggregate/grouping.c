@@ -156,7 +156,7 @@ static uint64_t ordered_bits(const char *number) {
 static double quantile_of(struct buffer *numbers, double quantile) {
     size_t count = numbers->length / sizeof(double);
     if (count == 0) {
-        return NAN;
+        return 0;
     }
     size_t rank = (size_t)fmax(ceil(quantile * (double)count) - 1, 0);
     for (int shift = 56; shift >= 0 && count > 1; shift -= 8) {
@@ -179,17 +179,17 @@ static double quantile_of(struct buffer *numbers, double quantile) {
     return bytes_load_double(numbers->bytes);
 }
 
+/* As in RediSearch 2.10, every reducer gives 0 for a group without values. */
 static double reduction_result(struct reduction *reduction, const struct reducer *reducer) {
     const double sum = reduction->sum.high + reduction->sum.low;
     switch (reducer->kind) {
     case REDUCER_SUM:
-        return reduction->count == 0 ? NAN : sum;
+        return sum;
     case REDUCER_MIN:
-        return reduction->count == 0 ? INFINITY : reduction->extreme;
     case REDUCER_MAX:
-        return reduction->count == 0 ? -INFINITY : reduction->extreme;
+        return reduction->extreme;
     case REDUCER_AVG:
-        return reduction->count == 0 ? NAN : sum / (double)reduction->count;
+        return reduction->count == 0 ? 0 : sum / (double)reduction->count;
     case REDUCER_STDDEV:
         return deviation_of(reduction);
     case REDUCER_QUANTILE:
