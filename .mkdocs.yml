@@ -25,6 +25,7 @@ nav:
   - Use:
       - Clients and frameworks: clients.md
       - Caches: caches.md
+      - A semantic cache: semantic-cache.md
       - Queues and locks: queues.md
       - Undo a mistake: undo.md
   - Run:
@@ -47,6 +48,7 @@ nav:
           - Sentinel clients: sentinel.md
           - Client-side caching and notifications: tracking.md
           - JSON and Bloom filters: json-and-bloom.md
+          - Search: search.md
           - Hot keys: hot-keys.md
       - Server:
           - Options: options.md
