@@ -46,7 +46,7 @@ void pipeline_free(struct pipeline *pipeline) {
         ordering_free(&pipeline->stages[i].ordering);
     }
     memory_free(pipeline->stages);
-    plan_free(&pipeline->plan);
+    plan_clear(&pipeline->plan);
     reply_free(&pipeline->results);
     memory_free(pipeline);
 }

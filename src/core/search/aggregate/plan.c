@@ -42,7 +42,7 @@ static struct span keep(struct plan *plan, struct span text) {
     return span_of(copy, text.length);
 }
 
-void plan_free(struct plan *plan) {
+void plan_clear(struct plan *plan) {
     for (uint32_t i = 0; i < plan->stages_count; i++) {
         struct stage_plan *stage = plan->stages[i];
         for (uint32_t j = 0; j < stage->filters_count; j++) {

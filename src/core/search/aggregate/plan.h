@@ -77,7 +77,7 @@ struct plan {
 };
 
 /* A plan starts out zeroed. */
-void plan_free(struct plan *plan);
+void plan_clear(struct plan *plan);
 /* These implement pipeline_parse_step() and pipeline_end_parsing(). */
 enum pipeline_parsing plan_add_step(struct plan *plan, const struct span *args, uint32_t args_count,
                                     uint32_t *at, struct buffer *error);
