@@ -5,16 +5,6 @@
 #include "core/search/commands/named_index.h"
 #include "core/search/index/matcher.h"
 
-#pragma weak matcher_new
-#pragma weak matcher_free
-#pragma weak matcher_attach
-#pragma weak matcher_next
-#pragma weak search_index_settle
-#pragma weak search_index_serial
-#pragma weak search_index_find
-#pragma weak search_row_key
-#pragma weak search_index_count
-
 /* The work of deleting one key and logging that, in the units of search_index.h. */
 #define DELETE_WORK 100
 

@@ -4,10 +4,6 @@
 #include "base/memory.h"
 #include "core/commands/command.h"
 
-#pragma weak search_indexes_adopt
-#pragma weak search_index_find
-#pragma weak search_index_definition
-
 static void release_definition(void *definition) {
     index_definition_release(definition);
 }

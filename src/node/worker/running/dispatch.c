@@ -390,6 +390,9 @@ static enum dispatch_outcome run_search(struct worker *worker, struct connection
         connection->account.used_us += cost_us;
         worker->work.command_us += cost_us;
         worker->is_late = true;
+        if (notes_may_be_due(worker)) { /* FT.DROPINDEX DD is noted with its first step. */
+            notes_end_command(worker, connection, command, 0);
+        }
         return searching_pause(&searching, step_us) ? DISPATCH_FETCH : hold_for(worker, HOLD_WOKEN);
     }
     const int64_t earlier_us = searching_end(&searching);

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/search/commands/named_index.h"
 #include "core/search/index/search_index.h"
 #include "core/store/open_reads.h"
 #include "core/store/store_indexes.h"
@@ -210,6 +211,11 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
     }
     if (open_reads_exist(worker_store(worker))) {
         long_reads_step(worker);
+    }
+    /* Indexes that exist during loading would follow every log record. */
+    if (UNLIKELY(search_store_is_behind(worker->node->keyspace, worker->index)) &&
+        !node_has_flag(worker->node, NODE_IS_LOADING)) {
+        search_follow_store(worker->node->keyspace, worker->index);
     }
     if (store_has_indexes(worker_store(worker))) {
         index_step(worker);
