@@ -6,6 +6,7 @@
 #include "base/memory.h"
 #include "core/cluster/map/map_peers.h"
 #include "core/cluster/member/decisions/placement/planner.h"
+#include "core/store/index_catalog.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/member_options.h"
 #include "node/config/parts.h"
@@ -50,13 +51,14 @@ static bool awaits_permission(const struct cluster_seat *seat) {
 }
 
 /* Proposes to own the free slots that this node has keys of. Keys of whole databases need the
- * anchor. Returns the number of slots. A removed peer claims none, because its cluster serves
- * them. */
+ * anchor, and so do the search indexes of any keys. Returns the number of slots. A removed peer
+ * claims none, because its cluster serves them. */
 static uint32_t claim_loaded_slots(struct cluster_seat *seat) {
     const struct map *map = seat->face.map;
     if (seat->server->options->cluster.peers.count > 0 && map_marks_removal(map)) {
         return 0;
     }
+    const struct keyspace *keyspace = seat->server->node.keyspace;
     struct map_change *change = memory_alloc_zeroed(sizeof(*change));
     change->kind = MAP_SLOTS_ADD;
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
@@ -65,7 +67,8 @@ static uint32_t claim_loaded_slots(struct cluster_seat *seat) {
         }
     }
     if (map->slots[SLOT_ANCHOR].owner == MAP_NOBODY &&
-        keyspace_whole_keys(seat->server->node.keyspace) > 0) {
+        (keyspace_whole_keys(keyspace) > 0 ||
+         (keyspace_catalog(keyspace)->count > 0 && !slot_set_is_empty(&change->slots)))) {
         slot_set_add(&change->slots, SLOT_ANCHOR);
     }
     uint32_t count = slot_set_count(&change->slots);

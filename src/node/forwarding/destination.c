@@ -2,9 +2,11 @@
 
 #include "base/hash/hash.h"
 #include "core/commands/sort/sort_pattern.h"
+#include "node/forwarding/catalog_words.h"
 #include "node/forwarding/command_reach.h"
 #include "node/forwarding/fanout_kinds.h"
 #include "node/worker/admission/route.h"
+#include "node/worker/admission/search_reach.h"
 #include "node/worker/admission/slot_admission.h"
 #include "node/worker/request/databases.h"
 #include "node/worker/session/tracking_commands.h"
@@ -26,6 +28,7 @@ struct search {
     const struct cluster *cluster;
     struct destination found;
     bool needs_saves; /* a queued command reports the saves of several nodes */
+    bool has_search;  /* an FT command is queued */
 };
 
 /* Notes that the request needs the owner of a slot. */
@@ -151,12 +154,35 @@ static const char *error_of_reach(enum reach reach) {
     return reach == REACH_DATABASE ? SPANS_SHARDS : SPANS_NODES;
 }
 
+/* Notes what an FT command needs. A transaction cannot wait for other shards, so it may have one
+ * only if the database is on a single shard. While the cluster has nodes of earlier versions,
+ * the fanout replies with an error. */
+static void add_search(struct search *search, uint32_t database,
+                       const struct queued_command *command, bool is_queued) {
+    const bool spans_shards = search_reach_spans_shards(search->cluster, database);
+    const bool is_known = catalog_words_are_known(search->connection->home->node);
+    add_slot(search, SLOT_ANCHOR);
+    search->has_search |= is_queued;
+    if (is_queued && (spans_shards || !is_known)) {
+        search->found = (struct destination){
+            .kind = DESTINATION_SHARDS,
+            .error = is_known ? SEARCH_SPANS_SHARDS : CATALOG_WORDS_UNKNOWN,
+        };
+    } else if (!is_known || (spans_shards && search_reach_uses_keys(command))) {
+        search->found = (struct destination){.kind = DESTINATION_FANOUT, .fanout = &fanout_search};
+    }
+}
+
 /* Notes what any one command needs, alone or in the queue of EXEC. Returns whether the command must
  * run on a primary, also if it has named no slot. */
 static bool add_any(struct search *search, uint32_t database, const struct queued_command *command,
                     bool is_queued) {
     if (search->cluster->shares_config && command_reach_only_commits(search->cluster, command)) {
         return false;
+    }
+    if (search_reach_applies(command->command->command)) {
+        add_search(search, database, command, is_queued);
+        return true;
     }
     const struct command_reach *row = command_reach_of(search->cluster, command);
     if (row->reach == REACH_OWN) {
@@ -222,6 +248,10 @@ static bool add_transaction(struct search *search) {
             search->cluster->shares_config && command_reach_commits(search->cluster, walk.command);
     }
     add_watched(search);
+    if (search->has_search && search->found.kind == DESTINATION_SHARDS &&
+        search->found.error == NULL) {
+        search->found.error = SEARCH_SPANS_SHARDS;
+    }
     /* Overrides are committed before EXEC runs, and could not be undone if it then failed. */
     if (commits && search->found.error == NULL &&
         (needs_shard || search->found.kind != DESTINATION_FRONT)) {

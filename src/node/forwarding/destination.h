@@ -8,6 +8,7 @@
  *   about a whole database, such as DBSIZE       the same
  *   about a spread database                      the only shard, or else a fanout
  *   SCAN                                         the shard of its cursor's slot, or a fanout
+ *   an FT command                                the shard of SLOT_ANCHOR, or a fanout
  *   about all nodes or primaries                 the only one, or else a fanout: command_reach.h
  *   EXEC                                         the shard of its queue and of its watched keys
  *   EXEC that reports saves                      first a fanout, which reads the primaries' status

@@ -96,7 +96,8 @@ static bool is_unserved(const struct connection *connection, enum entry_state st
 void dismissal_sweep(struct connection *connection) {
     const struct cluster *cluster = connection->home->node->cluster;
     const enum entry_state state = connectivity_state(cluster->connectivity);
-    if (LIKELY(state < ENTRY_DEGRADED) || connection->face == FACE_TUNNEL) {
+    if (LIKELY(state < ENTRY_DEGRADED) || connection->face == FACE_TUNNEL ||
+        connection->face == FACE_OWN) {
         return;
     }
     if (connection->face == FACE_SENTINEL

@@ -175,10 +175,12 @@ static void arrive(struct inlet *inlet, enum question_state state) {
     }
 }
 
-/* Keeps a reply. Preludes count for nothing. */
+/* Keeps a reply. Of a prelude, only an integer is kept. */
 static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_prelude) {
     if (!is_prelude) {
         reply_append(&question_in(inlet)->answer, reply);
+    } else if (reply->buffer.bytes[0] == ':') {
+        question_in(inlet)->prelude = reply_take_number(reply, &(struct reply_mark){.at = 0});
     }
 }
 

@@ -40,6 +40,7 @@ struct question {
     enum flight_refusal refusal; /* of its last flight */
     struct inlet *inlet;         /* while the question is under way */
     struct reply answer;         /* the replies to the question's requests, in their order */
+    int64_t prelude;             /* the last integer with which a prelude was answered */
     struct outage outage;        /* of its tries */
 };
 

@@ -19,6 +19,9 @@ bool fanout_gather_shards(struct fanout *fanout, const struct queued_command *co
 extern const struct fanout_kind fanout_scan;
 extern const struct fanout_kind fanout_rdb;
 
+/* fanout_search.c: FT commands. */
+extern const struct fanout_kind fanout_search;
+
 /* fanout_scope.c: commands that cover all nodes, most only with cluster-standalone-scope
  * cluster. */
 extern const struct fanout_kind fanout_scope_change;

@@ -6,7 +6,7 @@
 #include "node/forwarding/delegation.h"
 #include "node/forwarding/destination.h"
 #include "node/forwarding/dismissal.h"
-#include "node/forwarding/fanout.h"
+#include "node/forwarding/fanout_kinds.h"
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/outlet.h"
@@ -694,6 +694,12 @@ void forwarder_depart(struct connection *connection) {
         return;
     }
     if (backpressure_hold(connection)) {
+        return;
+    }
+    /* The main port forwards only FT commands, and does not show when a client's settings change. */
+    if (UNLIKELY(connection->face == FACE_OWN)) {
+        connection->remote.settings_number++;
+        fanout_start(connection, &fanout_search);
         return;
     }
     overdue_start_timeout(connection);

@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "node/forwarding/adopter.h"
 #include "node/forwarding/forward_link.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/outlet.h"
@@ -64,6 +65,7 @@ void forwarding_free(struct worker *worker) {
     struct forwarding *forwarding = worker->forwarding;
     forward_links_free(forwarding);
     rdb_relays_free(forwarding);
+    adopter_free(forwarding);
     loop_timer_stop(worker->loop, &forwarding->pause_timer);
     loop_timer_stop(worker->loop, &forwarding->check_timer);
     worker->node->cross_shard->release(forwarding);
@@ -179,6 +181,9 @@ void forwarding_depart(struct worker *worker) {
     struct forwarding *forwarding = worker->forwarding;
     standings_step(forwarding);
     worker->node->cross_shard->depart(forwarding);
+    if (UNLIKELY(forwarding->adopter != NULL)) {
+        adopter_step(forwarding);
+    }
     if (list_is_empty(&forwarding->departing)) {
         return;
     }

@@ -17,6 +17,9 @@
 struct destination;
 struct forward_link;
 
+/* The number of words in catalog_words.h that run as commands. */
+#define CATALOG_COMMANDS 2
+
 /* What a worker has forwarded since it started. */
 struct forwarding_figures {
     uint64_t retries;        /* flights that were refused or lost, and routed anew */
@@ -72,6 +75,10 @@ struct forwarding {
     struct attempt_queue *attempt_queues;  /* attempt_queue.h; NULL until they are needed */
     struct resolver_relay *resolver_relay; /* of worker 0, while it answers a question */
 
+    /* Definitions of search indexes. */
+    struct adopter *adopter; /* of worker 0; NULL until it is needed */
+    struct command_entry catalog_commands[CATALOG_COMMANDS]; /* zeroed until they are needed */
+
     struct connection *standby_sender;       /* standby_changes.h; NULL until it is needed */
     struct list rdb_relays;                  /* rdb_relay.h */
     struct list outlets;                     /* that have input for their connection: outlet.h */
@@ -111,7 +118,7 @@ struct connection *forwarding_connection_new(struct worker *worker, const char *
 void forwarding_end(struct worker *worker);
 void forwarding_free(struct worker *worker);
 
-/* ---- before each request of a connection that sees one server ---- */
+/* ---- before each request of a connection that sees one server, and each FT command ---- */
 
 /* Decides on the connection's next request, on the worker that has the connection. */
 enum remote_outcome forwarding_take(struct worker *worker, struct connection *connection,

@@ -78,6 +78,10 @@ bool outlet_allows(const struct worker *worker, const struct connection *connect
 /* Under a stop of all workers: takes the request if it is a word, and then returns true. */
 bool outlet_take_stopped(struct worker *worker, struct connection *connection,
                          const struct request *request);
+/* Turns a word into a request for a command that is not in the table. The word's name becomes the
+ * first argument, and ACL rules do not apply. */
+void outlet_run_word_as(struct connection *connection, struct request *request,
+                        const struct command_entry *command);
 /* Whether this node has the user that the front has named. The connection is that user then. */
 bool outlet_has_user(struct connection *connection);
 /* Writes a refusal, and refuses all further requests until the entry node sends `go`. */

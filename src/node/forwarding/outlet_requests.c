@@ -2,6 +2,7 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/forwarding/catalog_words.h"
 #include "node/forwarding/delegation.h"
 #include "node/forwarding/destination.h"
 #include "node/forwarding/forwarder.h"
@@ -246,6 +247,21 @@ static void take_word(struct worker *worker, struct connection *connection,
     follow_state(connection);
 }
 
+void outlet_run_word_as(struct connection *connection, struct request *request,
+                        const struct command_entry *command) {
+    request->command = command;
+    request->is_trusted = true;
+    struct span *args = request_args(connection, request);
+    struct block **blocks = request->has_blocks ? connection->requests->blocks : NULL;
+    request->args_count--;
+    for (uint32_t i = 0; i < request->args_count; i++) {
+        args[i] = args[i + 1];
+        if (blocks != NULL) {
+            blocks[i] = blocks[i + 1];
+        }
+    }
+}
+
 bool outlet_take_stopped(struct worker *worker, struct connection *connection,
                          const struct request *request) {
     if (!is_word(connection, request)) {
@@ -378,7 +394,7 @@ static void reject_stranger(struct worker *worker, struct connection *connection
     buffer_free(&error);
 }
 
-/* Acts on a word of the front, at home. RUNS_HERE: the word was a step, and is EXEC now. */
+/* Acts on a word of the front, at home. RUNS_HERE: the word has become a command, such as EXEC. */
 static enum remote_outcome take_any_word(struct worker *worker, struct connection *connection,
                                          struct request *request) {
     ASSERT(connection->home == worker);
@@ -388,7 +404,8 @@ static enum remote_outcome take_any_word(struct worker *worker, struct connectio
         return REMOTE_TAKEN;
     }
     enum remote_outcome outcome = REMOTE_DONE;
-    if (worker->node->cross_shard->take_word(connection, request, &outcome)) {
+    if (worker->node->cross_shard->take_word(connection, request, &outcome) ||
+        catalog_words_take(connection, request, &outcome)) {
         follow_state(connection);
         return outcome;
     }

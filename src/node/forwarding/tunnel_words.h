@@ -23,6 +23,8 @@
  *   unlisten  is_pattern name    ends that subscription
  *   confirm                      asks for the push `confirmed`
  *
+ * catalog_words.h has the words about search indexes.
+ *
  * The owner's words are refusals (core/forwarding/flight.h), and pushes in the form of RESP3,
  * whatever the client's protocol is:
  *

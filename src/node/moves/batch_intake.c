@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "core/commands/effect_codec.h"
+#include "node/moves/move_catalog.h"
 #include "node/moves/move_libraries.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/slots/move_payload.h"
@@ -15,6 +16,7 @@ struct batch_intake {
     struct moves *moves;
     struct move_work *work;
     struct buffer libraries;  /* the source's, until they are loaded */
+    struct buffer catalog;    /* likewise, the last payload with its search indexes */
     uint64_t libraries_bytes; /* of payloads that the workers do not get */
     int64_t disk_wrote_ms;    /* when the disk last took writes */
     char error[MAP_MOVE_ERROR_BYTES];
@@ -54,6 +56,19 @@ static void take_libraries(struct batch_intake *intake) {
     buffer_free(&error);
 }
 
+/* Takes the source's definitions of search indexes. They also stay for later during a pause. */
+static void take_catalog(struct batch_intake *intake) {
+    const enum move_catalog_status status =
+        move_catalog_take(intake->moves->node, buffer_span(&intake->catalog));
+    if (status == MOVE_CATALOG_REFUSED) {
+        fail(intake, true, "The target cannot load the source's search index definitions: ",
+             "they are corrupt, or name a database that it lacks");
+    }
+    if (status != MOVE_CATALOG_LATER) {
+        buffer_free(&intake->catalog);
+    }
+}
+
 /* Whether a write in these log records began in an earlier payload, or spans slots. Such a write
  * can take several record batches of this node's WAL, and a power failure must not keep only
  * some. */
@@ -78,6 +93,13 @@ void batch_intake_take(struct batch_intake *intake, struct span payload) {
                            (needs_snapshots || !intake->has_split_write) &&
                            may_split_write(span_of(payload.bytes + 1, payload.length - 1));
     intake->has_split_write |= may_split;
+    if (kind == MOVE_PAYLOAD_CATALOG) {
+        buffer_clear(&intake->catalog);
+        buffer_append_span(&intake->catalog, payload);
+        take_catalog(intake);
+        intake->libraries_bytes += payload.length;
+        return;
+    }
     if (kind != MOVE_PAYLOAD_LIBRARIES) {
         intake->lacks_sync |= kind != MOVE_PAYLOAD_EFFECTS && kind != MOVE_PAYLOAD_DIGEST;
         move_work_add(intake->work, payload, may_split && needs_snapshots);
@@ -188,11 +210,15 @@ void batch_intake_progress(struct batch_intake *intake, struct move_target_progr
     if (intake->libraries.length > 0 && intake->moves->is_waking) {
         take_libraries(intake);
     }
-    if (work.has_digest && intake->libraries.length == 0 && !intake->is_saved) {
+    if (intake->catalog.length > 0 && intake->moves->is_waking) {
+        take_catalog(intake);
+    }
+    const bool has_loaded = intake->libraries.length == 0 && intake->catalog.length == 0;
+    if (work.has_digest && has_loaded && !intake->is_saved) {
         save(intake);
     }
-    if (intake->is_keeping && intake->libraries.length == 0 && work.has_checked &&
-        !work.has_failed && is_durable(intake)) {
+    if (intake->is_keeping && has_loaded && work.has_checked && !work.has_failed &&
+        is_durable(intake)) {
         intake->is_kept = true;
         intake->lacks_sync = false;
         set_keeping(intake, false);
@@ -221,5 +247,6 @@ void batch_intake_free(struct batch_intake *intake) {
     set_keeping(intake, false);
     moves_end_work(intake->moves, intake->work);
     buffer_free(&intake->libraries);
+    buffer_free(&intake->catalog);
     memory_free(intake);
 }

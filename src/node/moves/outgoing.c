@@ -5,6 +5,7 @@
 #include "core/cluster/map/map_databases.h"
 #include "node/moves/batch_feed.h"
 #include "node/moves/batch_pins.h"
+#include "node/moves/move_catalog.h"
 #include "node/moves/move_dial.h"
 #include "node/moves/move_libraries.h"
 #include "node/replication/feeding/replica_links.h"
@@ -23,8 +24,10 @@ struct outgoing {
     struct batch_feed *feed; /* NULL: between two batches */
     struct batch_pins pins;
     uint64_t libraries_version; /* that the batch has sent */
+    uint64_t catalog_sent;      /* likewise: move_catalog.h */
     uint64_t image_due_us;      /* when the move's rate allows the next image */
     uint64_t weights[SLOTS];    /* bytes of memory, as last weighed */
+    bool has_anchor;            /* the batch has SLOT_ANCHOR */
     bool has_whole_keys;        /* at some look since the side began */
     bool lacks_whole_databases; /* the batch has SLOT_ANCHOR, but not these */
     bool is_final;              /* writes are held, and no transaction has the batch any more */
@@ -105,6 +108,8 @@ static bool data_begin(void *context, const struct slot_set *batch) {
         batch_feed_keep_writes_whole(outgoing->feed);
     }
     outgoing->libraries_version = 0;
+    outgoing->catalog_sent = MOVE_CATALOG_UNSENT;
+    outgoing->has_anchor = has_anchor;
     outgoing->lacks_whole_databases = has_anchor && !has_whole_databases;
     return true;
 }
@@ -122,10 +127,20 @@ static void count_image(struct outgoing *outgoing, size_t bytes) {
     outgoing->image_due_us += (uint64_t)bytes * 1000000 / move->rate_max;
 }
 
+/* Whether the batch has yet to send the current definitions of search indexes. */
+static bool lacks_catalog(const struct outgoing *outgoing) {
+    return outgoing->has_anchor &&
+           move_catalog_is_due(outgoing->side.moves->node, outgoing->catalog_sent);
+}
+
 static bool data_next(void *context, struct buffer *payload) {
     struct outgoing *outgoing = context;
     struct moves *moves = outgoing->side.moves;
     if (move_libraries_write(moves->node, &outgoing->libraries_version, payload)) {
+        return true;
+    }
+    if (lacks_catalog(outgoing)) {
+        move_catalog_write(moves->node, &outgoing->catalog_sent, payload);
         return true;
     }
     if (batch_feed_has_sent_images(outgoing->feed)) {
@@ -160,6 +175,7 @@ static void data_progress(void *context, struct move_source_progress *progress) 
     batch_feed_progress(outgoing->feed,
                         side->hold >= MOVE_HOLD_WRITES ? side->held_position : UINT64_MAX,
                         progress);
+    progress->is_drained &= !lacks_catalog(outgoing);
     /* One step may pass several stages, so a pause hides the fact that ends its stage. */
     const int paused_stage = atomic_load(&side->moves->paused_stage);
     progress->has_sent_images &= paused_stage != MOVE_SOURCE_COPYING;

@@ -1,5 +1,6 @@
 #include "node/server/remote_setup.h"
 
+#include "node/forwarding/adopter.h"
 #include "node/forwarding/dismissal.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/standby_changes.h"
@@ -16,6 +17,7 @@ static void notify(struct connection *connection, const struct remote_event *eve
         forwarder_free(connection);
         resolver_forget(connection);
         standby_changes_forget(connection);
+        adopter_forget(connection);
         break;
     case REMOTE_SWEPT:
         dismissal_sweep(connection);

@@ -13,6 +13,7 @@
 #include "node/cluster/face_answers.h"
 #include "node/config/client_ports.h"
 #include "node/config/process.h"
+#include "node/forwarding/adopter.h"
 #include "node/forwarding/info_history.h"
 #include "node/forwarding/link_watch.h"
 #include "node/moves/migrate/migrate.h"
@@ -91,6 +92,7 @@ static void cron(struct node *node) {
     if (node->cluster != NULL) {
         link_watch_node_cron(node->workers[0]);
         resolver_cron(node->workers[0]);
+        adopter_cron(node->workers[0]);
     }
     health_cron(node->server);
     struct saving *saving = atomic_load(&node->server->saving);

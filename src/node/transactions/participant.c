@@ -227,17 +227,8 @@ static const struct command_entry *command_named(const struct connection *connec
 
 void participant_take_await(struct connection *connection, struct request *request) {
     give_up_places(participant_of(connection), false);
-    request->command = command_named(connection, span_of_string(CARRIAGE_AWAIT));
-    request->is_trusted = true;
-    struct span *args = request_args(connection, request);
-    struct block **blocks = request->has_blocks ? connection->requests->blocks : NULL;
-    request->args_count--;
-    for (uint32_t i = 0; i < request->args_count; i++) {
-        args[i] = args[i + 1];
-        if (blocks != NULL) {
-            blocks[i] = blocks[i + 1];
-        }
-    }
+    outlet_run_word_as(connection, request,
+                       command_named(connection, span_of_string(CARRIAGE_AWAIT)));
 }
 
 void participant_begin_part(struct connection *connection, bool uses_watches) {

@@ -7,6 +7,7 @@
 #include "node/worker/admission/feature_admission.h"
 #include "node/worker/admission/node_refusals.h"
 #include "node/worker/admission/pin_waits.h"
+#include "node/worker/admission/search_reach.h"
 #include "node/worker/admission/slot_admission.h"
 #include "node/worker/admission/slot_holds.h"
 #include "node/worker/admission/write_pacing.h"
@@ -541,9 +542,11 @@ static enum admission for_pause(const struct applicant *applicant) {
  * another shard. */
 static enum admission for_entry_pause(const struct applicant *applicant) {
     const struct connection *connection = applicant->connection;
-    const bool is_entry = connection->face == FACE_STANDALONE ||
-                          (connection->face == FACE_TUNNEL && connection->forwarder != NULL &&
-                           !applicant->request->is_step);
+    const bool is_entry =
+        connection->face == FACE_STANDALONE ||
+        (connection->face == FACE_TUNNEL && connection->forwarder != NULL &&
+         !applicant->request->is_step) ||
+        search_reach_forwards(applicant->worker->node->cluster, connection, applicant->request);
     return is_entry && applicant->worker->node->cluster != NULL && !applicant->request->is_for_node
                ? for_pause(applicant)
                : ADMISSION_GRANTED;

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "core/store/pinned_slots.h"
 #include "core/transactions/wait_mark.h"
+#include "node/worker/admission/search_reach.h"
 #include "node/worker/admission/slot_admission.h"
 #include "node/worker/request/databases.h"
 #include "node/worker/request/script_needs.h"
@@ -41,6 +42,7 @@ static void walk_command(struct walk *walk, uint32_t database,
     const bool is_swap = writes && row->keys[0].flags == 0 && row->databases.first != 0;
     const bool needs_all =
         is_swap || (needs_whole_database(row) && (writes || walk->pins)) ||
+        (writes && search_reach_applies(row)) ||
         (row->reads_any_key != NULL && row->reads_any_key(command->args, command->args_count));
     walk->has_slots = false;
     if (!needs_all) {

@@ -3,7 +3,9 @@
 #include "base/memory.h"
 #include "core/cluster/map/map_databases.h"
 #include "core/commands/keyspace/keyspace_scan.h"
+#include "core/search/run/search_merge.h"
 #include "node/worker/admission/admission.h"
+#include "node/worker/admission/search_reach.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/request/blocked.h"
 #include "node/worker/request/client_transaction.h"
@@ -49,6 +51,7 @@ struct inquiry {
     bool has_whole_0_key;          /* a key is in database 0, which is whole */
     bool fills_whole;              /* a whole database may get a new key */
     bool changes_database;         /* MOVE or COPY takes a key to another database */
+    bool search_spans_shards;      /* an FT command cannot run on this shard alone */
     bool has_waited;               /* it was admitted before, and is blocked since */
     uint32_t names;                /* keys and sharded channels */
     struct span first_name;
@@ -305,9 +308,31 @@ static bool is_cluster_flush_of_0(const struct inquiry *inquiry, const struct co
            strcmp(command->name, "flushdb") == 0;
 }
 
+/* An FT command needs the anchor, unless it is this shard's part of a fanout. Definitions do not
+ * travel with MIGRATE, so they must not change while the anchor is marked. */
+static void look_at_search(struct inquiry *inquiry, const struct queued_command *queued) {
+    const struct connection *connection = inquiry->connection;
+    const bool is_part = connection->face == FACE_TUNNEL && !connection_in_multi(connection) &&
+                         (connection->flags & CONNECTION_IN_SCRIPT) == 0 &&
+                         search_is_part(queued->args, queued->args_count);
+    if (is_part || inquiry->is_counting) {
+        return;
+    }
+    inquiry->has_whole_key = true;
+    inquiry->has_whole_0_key |= inquiry->database == 0 && is_in_whole_database(inquiry);
+    inquiry->fills_whole |= (queued->command->command->flags & COMMAND_WRITE) != 0;
+    inquiry->search_spans_shards |=
+        inquiry->is_in_part || search_reach_spans_shards(inquiry->cluster, inquiry->database);
+    look_at_slot(inquiry, span_of_string(""), SLOT_ANCHOR);
+}
+
 /* Looks at all that one command uses, in the inquiry's database and in those that it names. */
 static void look_at_command(struct inquiry *inquiry, const struct queued_command *queued) {
     const struct command *command = queued->command->command;
+    if (UNLIKELY(search_reach_applies(command))) {
+        look_at_search(inquiry, queued);
+        return;
+    }
     uint32_t named[2];
     const uint32_t named_count = databases_named(inquiry->connection, queued, named);
     if (named_count == 2) {
@@ -555,6 +580,10 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
         buffer_append_string(error, DATABASE_0_IS_UNSHARDED);
         return CLUSTER_REFUSED;
     }
+    if (UNLIKELY(inquiry.search_spans_shards) && connection_in_multi(connection)) {
+        buffer_append_string(error, SEARCH_SPANS_SHARDS);
+        return CLUSTER_REFUSED;
+    }
     /* As in Redis, that nobody serves the first key comes before what the others are. */
     if (crosses_too_much(&inquiry, cluster) &&
         map_slot_owner(cluster->map, inquiry.slot) != MAP_NOBODY) {
@@ -685,6 +714,9 @@ static const char *refusal_of_call(struct inquiry *inquiry, const struct script_
         const bool flushes_all = (command->command->command->rules & RULE_FLUSHES_ALL) != 0;
         return flushes_all ? SCRIPT_FLUSHES_SHARDS : SCRIPT_SPANS_SHARDS;
     }
+    if (UNLIKELY(inquiry->search_spans_shards)) {
+        return SEARCH_SPANS_SHARDS;
+    }
     if (inquiry->names == 0) {
         return NULL;
     }
@@ -752,7 +784,7 @@ static bool needs_other_shard(const struct inquiry *inquiry) {
     if (inquiry->crosses_slots && !may_cross_slots(cluster, inquiry->connection)) {
         return false;
     }
-    return spans_shards(inquiry) || inquiry->crosses_shards ||
+    return spans_shards(inquiry) || inquiry->search_spans_shards || inquiry->crosses_shards ||
            (inquiry->names > 0 && owner != MAP_NOBODY &&
             owner != cluster->map->nodes[cluster->myself].shard);
 }

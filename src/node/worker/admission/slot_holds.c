@@ -1,5 +1,6 @@
 #include "node/worker/admission/slot_holds.h"
 
+#include "node/worker/admission/search_reach.h"
 #include "node/worker/admission/slot_admission.h"
 #include "node/worker/request/client_transaction.h"
 #include "node/worker/request/databases.h"
@@ -51,7 +52,8 @@ static uint8_t hold_of(const struct worker *worker, const struct connection *con
     struct search search = {.holds = &worker->node->cluster->holds};
     cluster_each_owning_slot(connection, database, queued, look_at_slot, &search);
     const bool writes = needs_has_access(worker, queued, ACCESS_KEYS);
-    if ((command->rules & RULE_RUNS_SCRIPT) != 0) {
+    /* These commands may use any key of the shard. */
+    if ((command->rules & RULE_RUNS_SCRIPT) != 0 || search_reach_applies(command)) {
         search.strongest = writes ? search.holds->strongest
                                   : stronger(search.strongest, search.holds->strongest_owned);
     } else if (!search.has_names && writes) {

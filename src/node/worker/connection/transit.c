@@ -53,7 +53,7 @@ void transit_declare_any(struct connection *connection, size_t more_bytes) {
 }
 
 void transit_declare(struct connection *connection, size_t more_bytes) {
-    if (connection_sees_one_server(connection)) {
+    if (connection_sees_one_server(connection) || connection->remote.operation != NULL) {
         transit_declare_any(connection, more_bytes);
     }
 }

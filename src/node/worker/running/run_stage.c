@@ -1,6 +1,7 @@
 #include "node/worker/running/run_stage.h"
 
 #include "node/worker/admission/admission.h"
+#include "node/worker/admission/search_reach.h"
 #include "node/worker/connection/connection_control.h"
 #include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/quorum_gate.h"
@@ -140,9 +141,16 @@ static inline bool remote_is_needless(const struct worker *worker,
                                 connection, request, NULL);
 }
 
-/* Asks forwarding where the request of a standalone client or a tunnel runs. A long copy or
- * search is dropped unless the request stays here. It is taken out of the request list beforehand,
- * because the list may belong to another thread afterward. */
+/* Whether forwarding decides where the request runs. */
+static inline bool is_routed_remotely(const struct worker *worker,
+                                      const struct connection *connection,
+                                      const struct request *request) {
+    return UNLIKELY(connection_sees_one_server(connection)) ||
+           search_reach_forwards(worker->node->cluster, connection, request);
+}
+
+/* Asks forwarding where the request runs. A long copy or search is dropped unless the request
+ * stays here. It is taken out of the request list beforehand, because the list may belong to another thread afterward. */
 static enum remote_outcome route_remotely(struct worker *worker, struct connection *connection,
                                           struct request *request) {
     struct long_copy *copy = long_copy_take(connection->requests);
@@ -244,7 +252,7 @@ static void run_requests(struct worker *worker, struct connection *connection) {
         if (UNLIKELY(!request->is_known)) {
             look_ahead_know(worker, connection, request);
         }
-        if (UNLIKELY(connection_sees_one_server(connection)) &&
+        if (is_routed_remotely(worker, connection, request) &&
             !remote_is_needless(worker, connection, request)) {
             const enum remote_outcome outcome = route_remotely(worker, connection, request);
             if (outcome == REMOTE_TAKEN) {
@@ -310,7 +318,7 @@ static enum dispatch_outcome dispatch_stopped(struct worker *worker,
     struct request *request = connection_next_request(connection);
     refusal_refresh(worker); /* An earlier call of this stop may have changed the node. */
     const enum remote_outcome routed =
-        connection_sees_one_server(connection)
+        is_routed_remotely(worker, connection, request)
             ? worker->node->remote->route_stopped(worker, connection, request)
             : REMOTE_RUNS_HERE;
     if (routed != REMOTE_RUNS_HERE) {
@@ -516,7 +524,7 @@ static void run_busy(struct worker *worker, struct connection *connection) {
         if (!request->is_known) {
             look_ahead_know(worker, connection, request);
         }
-        const enum remote_outcome outcome = connection_sees_one_server(connection)
+        const enum remote_outcome outcome = is_routed_remotely(worker, connection, request)
                                                 ? route_remotely(worker, connection, request)
                                                 : REMOTE_RUNS_HERE;
         if (outcome == REMOTE_TAKEN) {

@@ -10,9 +10,10 @@
  *   5     libraries  entries of the kind library_put: all libraries of the source
  *   6     anchor     as "empty", for a batch that carries the whole databases. Their keys are
  *                    stored under all slots, so the digests of all slots will be due
+ *   7     catalog    the serialized form of core/store/index_catalog.h
  *
- * The numbers are permanent. Kind 6 belongs to FEATURES_ONE_SERVER, and the others to
- * FEATURES_MOVES.
+ * The numbers are permanent. Kind 6 belongs to FEATURES_ONE_SERVER, kind 7 to FEATURES_SEARCH, and
+ * the others to FEATURES_MOVES.
  */
 #ifndef TARN_WORKER_MOVE_PAYLOAD_H
 #define TARN_WORKER_MOVE_PAYLOAD_H
@@ -27,6 +28,7 @@ enum move_payload_kind {
     MOVE_PAYLOAD_DIGEST = 4,
     MOVE_PAYLOAD_LIBRARIES = 5,
     MOVE_PAYLOAD_ANCHOR = 6,
+    MOVE_PAYLOAD_CATALOG = 7,
 };
 
 static inline void move_payload_begin(struct buffer *payload, enum move_payload_kind kind) {

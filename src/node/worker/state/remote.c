@@ -5,7 +5,7 @@
 
 void remote_operation_begin(struct connection *connection, struct remote_operation *operation,
                             const struct remote_operation_kind *kind) {
-    ASSERT(connection_sees_one_server(connection));
+    ASSERT(connection->face != FACE_SENTINEL);
     ASSERT(connection_state(connection) == CONNECTION_SENDING);
     ASSERT(connection->remote.operation == NULL);
     operation->kind = kind;
@@ -20,7 +20,9 @@ void remote_operation_end(struct connection *connection, const struct remote_ope
 
 void remote_notify(struct connection *connection, const struct remote_event *event) {
     ASSERT(event->kind < REMOTE_BLOCKED || connection->face == FACE_TUNNEL);
-    if (connection_sees_one_server(connection) ||
+    const bool has_forwarded = connection->forwarder != NULL &&
+                               (event->kind == REMOTE_CLOSED || event->kind == REMOTE_SWEPT);
+    if (connection_sees_one_server(connection) || has_forwarded ||
         (connection->face == FACE_SENTINEL && event->kind == REMOTE_SWEPT)) {
         connection->home->node->remote->notify(connection, event);
     }

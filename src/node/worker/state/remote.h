@@ -5,8 +5,8 @@
  *   struct remote_client      the state that these layers publish in each connection
  *
  * Invariants
- *  1. The functions are called only for a connection of a cluster port other than the main one, or
- *     for a worker that has forwarding state. Without either, node.remote may be NULL.
+ *  1. The functions are called only in a cluster: for a port other than the main one, for an FT
+ *     command, or for a worker that has forwarding state. Otherwise node.remote may be NULL.
  *  2. A simple command on a local key makes no call: see remote_is_needless() in run_stage.c.
  *
  * Thread: the worker that has the connection, or the holder of the stop.
@@ -193,7 +193,7 @@ struct remote_functions {
 /* ---- for the worker ---- */
 
 /* Reports an event of a tunnel or a client of the standalone port, or REMOTE_SWEPT of a Sentinel
- * client. Ignores other connections. */
+ * client. Of other connections, only those that have forwarded report their sweep and close. */
 void remote_notify(struct connection *connection, const struct remote_event *event);
 /* Reports REMOTE_ANSWERED. A separate function keeps the event off the stack of dispatch. */
 void remote_notify_answer(struct connection *connection, struct reply_mark mark);

@@ -1,0 +1,314 @@
+/* FT commands that need several shards, or that a client of the main port has sent to a node other
+ * than the deciding shard's primary. The deciding shard has the first question, and its error is
+ * always the client's reply.
+ *
+ *   FT.SEARCH, FT.AGGREGATE, FT.INFO   all shards, in the rounds of search_merge.h
+ *   FT.DROPINDEX DD                    all shards show their definition -> all shards delete their
+ *                                      documents -> the deciding shard drops the definition
+ *   anything else, or only one shard   the deciding shard
+ *
+ * All answers of all rounds belong to one assignment of slots, so each slot counts exactly once. If
+ * the assignment changes, the request begins again. It also does if a shard has not adopted the
+ * current definitions yet. Retries end after cluster-forward-timeout.
+ */
+#include "node/forwarding/fanout_kinds.h"
+
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "core/search/run/search_merge.h"
+#include "node/forwarding/catalog_words.h"
+#include "node/forwarding/destination.h"
+#include "node/worker/admission/search_reach.h"
+#include "node/worker/connection/connection_output.h"
+
+#define IS_UNSETTLED                                                                               \
+    "TRYAGAIN The request cannot complete, because slots keep migrating or a shard has not "       \
+    "received the current index definitions. If this persists, check the primaries' server logs"
+
+enum stage { STAGE_BEGIN, STAGE_ASK, STAGE_ANSWERED };
+
+enum round {
+    ROUND_ALONE,  /* the client's command */
+    ROUND_MERGE,  /* the merge's question */
+    ROUND_SHOW,   /* DD with an empty part, whose answer is the definition's source */
+    ROUND_DELETE, /* DD with that source as its part */
+    ROUND_DROP,   /* FT.DROPINDEX without DD */
+};
+
+struct search_fanout {
+    enum round round;
+    bool is_first_round;
+    bool has_hint;
+    int64_t decided_digest; /* with has_hint: of the deciding shard's catalog in the last attempt */
+    struct search_merge *merge;
+    struct buffer source;
+    struct outage outage; /* of all attempts */
+};
+
+static struct search_fanout *own_of(const struct fanout *fanout) {
+    return fanout->own;
+}
+
+static void release(struct fanout *fanout) {
+    struct search_fanout *own = own_of(fanout);
+    if (own->merge != NULL) {
+        search_merge_free(own->merge);
+        own->merge = NULL;
+    }
+    buffer_free(&own->source);
+}
+
+static void end_with_error(struct fanout *fanout, const char *error) {
+    reply_error(fanout_reply(fanout), error);
+    fanout_end(fanout);
+}
+
+/* ---- attempts ---- */
+
+/* Plans the first round with the current topology. Returns false if the request has ended. */
+static bool begin(struct fanout *fanout) {
+    struct search_fanout *own = own_of(fanout);
+    const struct node *node = fanout->connection->home->node;
+    const struct queued_command command = fanout_command(fanout);
+    release(fanout);
+    fanout_clear(fanout);
+    const uint16_t decider = fanout->map->slots[SLOT_ANCHOR].owner;
+    if (decider == MAP_NOBODY || !catalog_words_are_known(node)) {
+        end_with_error(fanout, decider == MAP_NOBODY ? "CLUSTERDOWN Hash slot not served"
+                                                     : CATALOG_WORDS_UNKNOWN);
+        return false;
+    }
+    const bool needs_all = search_reach_uses_keys(&command) &&
+                           search_reach_spans_shards(node->cluster, fanout->connection->database);
+    fanout_add_shard(fanout, decider);
+    for (uint16_t shard = 0; needs_all && shard < fanout->map->shards_count; shard++) {
+        if (shard != decider && fanout->map->shards[shard].slots > 0) {
+            fanout_add_shard(fanout, shard);
+        }
+    }
+    own->round = !needs_all                       ? ROUND_ALONE
+                 : search_reach_deletes(&command) ? ROUND_SHOW
+                                                  : ROUND_MERGE;
+    own->is_first_round = needs_all;
+    if (own->round == ROUND_MERGE) {
+        own->merge = search_merge_new(command.command->full_name, command.args, command.args_count);
+    }
+    fanout->stage = STAGE_ASK;
+    return true;
+}
+
+/* Begins the request again after a pause, or ends it if it has been retried for too long. */
+static void restart(struct fanout *fanout) {
+    struct connection *connection = fanout->connection;
+    const int64_t pause_ms = flight_pause_ms(&(struct flight_failure){
+        .of_request = &own_of(fanout)->outage,
+        .of_node = &(struct outage){.since_ms = 0},
+        .now_ms = clock_monotonic_us() / US_PER_MS,
+        .timeout_ms = connection->home->node->options->cluster_forward_timeout,
+    });
+    if (pause_ms == FLIGHT_GIVE_UP || fanout->is_abandoned) {
+        end_with_error(fanout, IS_UNSETTLED);
+        return;
+    }
+    fanout->stage = STAGE_BEGIN;
+    connection->home->forwarding->figures.retries++;
+    forwarding_pause(connection, pause_ms);
+    connection_mark_output(connection);
+}
+
+/* Restarts because a shard has other definitions. The next attempt makes it fetch them. */
+static void await_adoption(struct fanout *fanout) {
+    struct search_fanout *own = own_of(fanout);
+    own->has_hint = true;
+    own->decided_digest = fanout->questions[0].prelude;
+    restart(fanout);
+}
+
+/* Whether the shards that are asked still have the slots and epochs of the first round. */
+static bool has_same_shards(const struct fanout *fanout) {
+    const struct map *before = fanout->map;
+    const struct map *map = fanout_map(fanout);
+    for (uint32_t i = 0; map != before && i < fanout->questions_count; i++) {
+        const unsigned char *id = fanout->questions[i].id;
+        const uint16_t shard = map_find_shard(map, id);
+        if (shard == MAP_NOBODY ||
+            destination_shard_digest(map, shard) !=
+                destination_shard_digest(before, map_find_shard(before, id))) {
+            return false;
+        }
+    }
+    return map->slots_owned == before->slots_owned;
+}
+
+/* ---- rounds ---- */
+
+/* Adds the request of the current round to a flight. */
+static void add_request(struct fanout *fanout, struct inlet *inlet) {
+    const struct search_fanout *own = own_of(fanout);
+    struct queued_command command = fanout_command(fanout);
+    const bool may_write = (command.command->command->flags & COMMAND_WRITE) != 0;
+    if (own->round == ROUND_ALONE || own->round == ROUND_DROP) {
+        command.args_count -= own->round == ROUND_DROP;
+        inlet_add_request(inlet, &command, may_write);
+        return;
+    }
+    struct span deletion[] = {command.args[0], command.args[1], span_of_string("DD"),
+                              span_of_string(SEARCH_PART_WORD), buffer_span(&own->source)};
+    uint32_t count = sizeof(deletion) / sizeof(deletion[0]);
+    const struct span *args =
+        own->round == ROUND_MERGE ? search_merge_question(own->merge, &count) : deletion;
+    struct reply *request = inlet_begin_request(inlet, count, own->round == ROUND_DELETE);
+    for (uint32_t i = 0; i < count; i++) {
+        reply_bulk(request, args[i]);
+    }
+}
+
+/* Sends the questions that have not run. In the first round, each shard also reports the digest of
+ * its catalog, before it runs the command. */
+static void ask(struct fanout *fanout) {
+    const struct search_fanout *own = own_of(fanout);
+    struct span word[] = {span_of_string(""), span_of_string(TUNNEL_INDEXES)};
+    for (uint32_t i = 0; i < fanout->questions_count; i++) {
+        struct question *question = &fanout->questions[i];
+        question->outage = own->outage;
+        struct inlet *inlet =
+            question->state == QUESTION_NOT_RUN
+                ? fanout_begin(fanout, question, TUNNEL_ANY_PRIMARY | TUNNEL_EXPECTS)
+                : NULL;
+        if (inlet == NULL) {
+            continue;
+        }
+        if (own->is_first_round && own->has_hint && i > 0) {
+            reply_bulk_integer(inlet_add_word(inlet, TUNNEL_DECIDED, 1), own->decided_digest);
+        }
+        if (own->is_first_round) {
+            inlet_add_prelude(inlet, &(struct queued_command){.args = word, .args_count = 2});
+        }
+        add_request(fanout, inlet);
+        inlet_send(inlet);
+    }
+}
+
+/* Sends a question without an answer again after a pause, or ends the request. Deleting documents
+ * is the only write that can safely be repeated. */
+static void retry(struct fanout *fanout, struct question *question) {
+    struct search_fanout *own = own_of(fanout);
+    for (uint32_t i = 0; own->round == ROUND_DELETE && i < fanout->questions_count; i++) {
+        if (fanout->questions[i].state == QUESTION_UNKNOWN) {
+            fanout->questions[i].state = QUESTION_NOT_RUN;
+        }
+    }
+    if (question->state == QUESTION_NOT_RUN && !has_same_shards(fanout)) {
+        restart(fanout);
+    } else if (question->state == QUESTION_NOT_RUN && fanout_pause(fanout, question)) {
+        own->outage = question->outage;
+        fanout->stage = STAGE_ASK;
+    } else {
+        fanout_end_with(fanout, question);
+    }
+}
+
+/* Returns true if all shards have answered without an error. Otherwise the request waits, or has
+ * ended. The error of a shard with other definitions than the deciding shard does not count. */
+static bool check_answers(struct fanout *fanout) {
+    const struct question *decider = &fanout->questions[0];
+    if (question_has_error(decider, "")) {
+        fanout_end_with(fanout, decider);
+        return false;
+    }
+    for (uint32_t i = 0; i < fanout->questions_count; i++) {
+        if (fanout->questions[i].state != QUESTION_ANSWERED) {
+            retry(fanout, &fanout->questions[i]);
+            return false;
+        }
+    }
+    const struct question *failed = fanout_first_error(fanout);
+    if (failed != NULL && own_of(fanout)->is_first_round && failed->prelude != decider->prelude) {
+        await_adoption(fanout);
+    } else if (failed != NULL) {
+        fanout_end_with(fanout, failed);
+    }
+    return failed == NULL;
+}
+
+/* Makes the same shards' questions due for another round. */
+static void begin_round(struct fanout *fanout, enum round round) {
+    own_of(fanout)->round = round;
+    own_of(fanout)->is_first_round = false;
+    fanout->stage = STAGE_ASK;
+    for (uint32_t i = 0; i < (round == ROUND_DROP ? 1 : fanout->questions_count); i++) {
+        fanout->questions[i].state = QUESTION_NOT_RUN;
+    }
+}
+
+/* Gives the answers to the merge. Returns true if another round has begun. */
+static bool end_merge_round(struct fanout *fanout) {
+    struct search_merge *merge = own_of(fanout)->merge;
+    for (uint32_t i = 0; i < fanout->questions_count; i++) {
+        search_merge_add(merge, question_text(&fanout->questions[i]));
+    }
+    const enum search_round next = search_merge_end_round(merge);
+    if (next == SEARCH_ROUND_NEXT) {
+        begin_round(fanout, ROUND_MERGE);
+    } else if (next == SEARCH_ROUND_DIVERGED) {
+        await_adoption(fanout);
+    } else {
+        search_merge_reply(merge, fanout_reply(fanout));
+        fanout_end(fanout);
+    }
+    return next == SEARCH_ROUND_NEXT;
+}
+
+/* Begins the deletion if all shards have the same definition, and returns whether it has. */
+static bool end_show_round(struct fanout *fanout) {
+    const struct span source = question_text(&fanout->questions[0]);
+    for (uint32_t i = 1; i < fanout->questions_count; i++) {
+        if (!span_equal(source, question_text(&fanout->questions[i]))) {
+            await_adoption(fanout);
+            return false;
+        }
+    }
+    buffer_append_span(&own_of(fanout)->source, source);
+    begin_round(fanout, ROUND_DELETE);
+    return true;
+}
+
+/* Ends a round whose answers are complete. Returns true if another round has begun. */
+static bool end_round(struct fanout *fanout) {
+    switch (own_of(fanout)->round) {
+    case ROUND_MERGE:
+        return end_merge_round(fanout);
+    case ROUND_SHOW:
+        return end_show_round(fanout);
+    case ROUND_DELETE:
+        begin_round(fanout, ROUND_DROP);
+        return true;
+    default:
+        fanout_end_with(fanout, &fanout->questions[0]);
+        return false;
+    }
+}
+
+static void step(struct fanout *fanout) {
+    if (fanout->own == NULL) {
+        fanout->own = memory_alloc_zeroed(sizeof(struct search_fanout));
+    }
+    /* During a pause, the slots of a shard that has refused may have changed. */
+    if ((fanout->stage == STAGE_BEGIN ||
+         (fanout->stage == STAGE_ASK && !has_same_shards(fanout))) &&
+        !begin(fanout)) {
+        return;
+    }
+    do {
+        if (fanout->stage == STAGE_ASK) {
+            if (!has_same_shards(fanout)) {
+                restart(fanout);
+                return;
+            }
+            ask(fanout);
+            fanout->stage = STAGE_ANSWERED;
+        }
+    } while (fanout->under_way_count == 0 && check_answers(fanout) && end_round(fanout));
+}
+
+const struct fanout_kind fanout_search = {.step = step, .release = release};
