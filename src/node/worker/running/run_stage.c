@@ -150,7 +150,8 @@ static inline bool is_routed_remotely(const struct worker *worker,
 }
 
 /* Asks forwarding where the request runs. A long copy or search is dropped unless the request
- * stays here. It is taken out of the request list beforehand, because the list may belong to another thread afterward. */
+ * stays here. It is taken out of the request list beforehand, because the list may belong to
+ * another thread afterward. */
 static enum remote_outcome route_remotely(struct worker *worker, struct connection *connection,
                                           struct request *request) {
     struct long_copy *copy = long_copy_take(connection->requests);
