@@ -46,6 +46,7 @@ import reshard
 import restore
 import saving
 import scripts
+import search
 import shipped
 import streams
 import threads
@@ -75,7 +76,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run, "saving": saving.run,
     "cold-scale": cold_scale.run, "compare": compare.run, "pipelines": pipelines.run, "misses": misses.run,
     "aging": aging.run, "neighbors": neighbors.run, "compression": compression_rows.run, "held": held.run,
-    "renames": renames.run}
+    "renames": renames.run, "search": search.run}
 
 
 class Bench:
@@ -203,7 +204,8 @@ def main():
     parser.add_argument("--rows", metavar="NAME,...",
                         help="run only these rows of collections, scripts, streams, threads, auto, model, undo, saving, "
                         "forwarding, transactions, pipelines, shipped, compare, misses, aging, neighbors, overload, "
-                        "commands, pacing, compression, held, renames, cold or cold-scale; a name may be a pattern")
+                        "commands, pacing, compression, held, renames, search, cold or cold-scale; a name may be a "
+                        "pattern")
     parser.add_argument("--rounds", type=int, help="number of rounds for each row")
     parser.add_argument("--seconds", type=float, help="duration of each measurement")
     parser.add_argument("--keys", type=int, help="number of keys to load, except in CPU rows, memory and tick; "
@@ -235,6 +237,7 @@ def main():
                        "pipelines, aging, neighbors, pacing, compression and cold")
     misses_options.add_to(parser)
     compression_options.add_to(parser)
+    search.add_options(parser)
     options = parser.parse_args()
     compression_options.held_out_resolve(parser, options)
     what = ["threads" if name == "workers" else name for name in options.what]
