@@ -291,14 +291,17 @@ static int compare_candidates(const void *one, const void *other) {
     return COMPARE(first->low, second->low);
 }
 
+static const struct vector_column *probed_column(const struct search *search) {
+    return search_index_vectors(search->reader.source.index, search->request->query->vector.field);
+}
+
 /* Makes a block of the rows that may be near enough. For KNN, the most promising ones come first,
  * so that they rule out the others. */
 static void probe_rows(struct search *search, const uint32_t *rows, size_t count) {
-    const struct vector_column *column =
-        search_index_vectors(search->reader.source.index, search->request->query->vector.field);
+    const struct vector_column *column = probed_column(search);
     search->block_count =
         vector_probe_scan(search->probe, column, rows, count, distance_max(search), search->block);
-    search->host->work_left -= (int64_t)(count * vector_probe_work(search->probe));
+    search->host->work_left -= (int64_t)(count * vector_probe_work(search->probe, column));
     if (search_request_is_knn(search->request) && search->block_count > 1) {
         qsort(search->block, search->block_count, sizeof(*search->block), compare_candidates);
         search->host->work_left -= (int64_t)search->block_count * CANDIDATE_WORK;
@@ -309,7 +312,8 @@ static void probe_rows(struct search *search, const uint32_t *rows, size_t count
 static size_t block_rows(const struct search *search) {
     size_t rows = search->scanned_rows < BLOCK_ROWS_MAX ? search->scanned_rows : BLOCK_ROWS_MAX;
     if (search->probe != NULL && search->host->may_pause) {
-        const int64_t affordable = search->host->work_left / (vector_probe_work(search->probe) + 1);
+        const int64_t affordable =
+            search->host->work_left / (vector_probe_work(search->probe, probed_column(search)) + 1);
         rows = affordable < (int64_t)rows ? (size_t)(affordable < 0 ? 0 : affordable) : rows;
     }
     return rows < BLOCK_ROWS_MIN ? BLOCK_ROWS_MIN : rows;

@@ -49,6 +49,8 @@ static struct vector_row *row_new(struct vector_column *column, struct heap *hea
                                   const float *vectors, size_t count) {
     struct vector_row *row = allocate(column, heap, row_bytes(column, count));
     *row = (struct vector_row){.count = count};
+    column->rows_count++;
+    column->vectors_count += count;
     if (column->keeps_floats) {
         row->floats = allocate(column, heap, floats_bytes(column, count));
         memcpy(row->floats, vectors, floats_bytes(column, count));
@@ -64,6 +66,8 @@ static struct vector_row *row_new(struct vector_column *column, struct heap *hea
 }
 
 static void row_free(struct vector_column *column, struct heap *heap, struct vector_row *row) {
+    column->rows_count--;
+    column->vectors_count -= row->count;
     if (row->floats != NULL) {
         release(column, heap, row->floats, floats_bytes(column, row->count));
     }

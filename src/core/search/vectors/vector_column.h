@@ -42,8 +42,8 @@ void vector_probe_free(struct vector_probe *probe);
 size_t vector_probe_scan(struct vector_probe *probe, const struct vector_column *column,
                          const uint32_t *rows, size_t rows_count, float distance_max,
                          struct vector_candidate *candidates);
-/* Returns the work of scanning one row, in units of about 10 ns. */
-uint32_t vector_probe_work(const struct vector_probe *probe);
+/* Returns the work of scanning an average row, in units of about 10 ns. */
+uint32_t vector_probe_work(const struct vector_probe *probe, const struct vector_column *column);
 /* Returns the exact distance to the nearest of these vectors. It is the same on every CPU. */
 float vector_probe_distance(const struct vector_probe *probe, const float *vectors, size_t count);
 /* Returns the copies of a row's vectors and sets their count, or NULL without `keeps_floats`. */

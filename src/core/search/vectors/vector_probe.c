@@ -48,12 +48,12 @@ void vector_probe_free(struct vector_probe *probe) {
     memory_free(probe);
 }
 
-uint32_t vector_probe_work(const struct vector_probe *probe) {
-    const size_t code_bytes = vector_code_bytes(&probe->format);
+uint32_t vector_probe_work(const struct vector_probe *probe, const struct vector_column *column) {
     /* Sketches usually reject all but a few rows. */
     const size_t bytes =
-        probe->has_sketch ? vector_sketch_bytes(&probe->format) + code_bytes / 4 : code_bytes;
-    return (uint32_t)(1 + bytes / BYTES_PER_WORK);
+        probe->has_sketch ? column->sketch_bytes + column->code_bytes / 4 : column->code_bytes;
+    const size_t vectors = column->rows_count == 0 ? 1 : column->vectors_count / column->rows_count;
+    return (uint32_t)(vectors * (1 + bytes / BYTES_PER_WORK));
 }
 
 float vector_probe_distance(const struct vector_probe *probe, const float *vectors, size_t count) {

@@ -33,6 +33,8 @@ struct vector_column {
     struct vector_page **pages; /* NULL for a page without rows */
     size_t pages_count;         /* up to the last page with rows */
     size_t pages_capacity;
+    size_t rows_count;
+    size_t vectors_count;
     size_t bytes; /* of all allocations */
 };
 

@@ -316,6 +316,26 @@ START_TEST(column_keeps_its_rows_through_relocation_and_frees_each_removed_one) 
 }
 END_TEST
 
+START_TEST(work_grows_with_the_vectors_of_a_row) {
+    const struct vector_format format = {.dimensions = 1, .metric = VECTOR_L2};
+    const float vectors[9] = {0};
+    struct heap heap;
+    heap_init(&heap);
+    struct vector_column *column = vector_column_new(&heap, &format, false);
+    struct vector_probe *probe = vector_probe_new(&format, vectors, false);
+    const uint32_t work = vector_probe_work(probe, column);
+    vector_column_put(column, &heap, 0, vectors, 9);
+    vector_column_put(column, &heap, 1, vectors, 1);
+    ck_assert(work > 0 && vector_probe_work(probe, column) == 5 * work);
+    vector_column_put(column, &heap, 0, NULL, 0);
+    ck_assert_uint_eq(vector_probe_work(probe, column), work);
+    vector_column_put(column, &heap, 1, NULL, 0);
+    vector_probe_free(probe);
+    vector_column_free(column, &heap);
+    heap_free_all(&heap);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         kernels_of_every_instruction_set_match_their_definitions,
@@ -325,6 +345,7 @@ int main(void) {
         dot_product_of_the_longest_codes_does_not_overflow,
         sketches_reject_far_vectors_and_codes_reject_close_ones,
         column_keeps_its_rows_through_relocation_and_frees_each_removed_one,
+        work_grows_with_the_vectors_of_a_row,
     };
     return unit_run(unit_suite("vector_column", tests, UNIT_COUNT(tests)));
 }
