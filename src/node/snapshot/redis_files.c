@@ -97,7 +97,7 @@ static enum import_status convert(struct making *making, struct file *file, cons
         .now_ms = clock_wall_ms(),
         .compresses = making->terms.compresses,
         .without_checksum = !making->terms.has_checksum,
-        .without_indexes = true,
+        .without_indexes = file->kind != REDIS_FILE_OF_BACKUP,
         .is_for_valkey = file->kind == REDIS_FILE_OF_VALKEY,
         .redis_version = REDIS_VERSION,
         .gives_up = &making->files->is_stopping,

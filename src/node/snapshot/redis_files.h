@@ -26,6 +26,7 @@ void redis_files_free(struct redis_files *files);
 enum redis_file_kind {
     REDIS_FILE_OF_REDIS,
     REDIS_FILE_OF_VALKEY, /* of version 9 or later */
+    REDIS_FILE_OF_BACKUP, /* the first kind, with the definitions of search indexes */
     REDIS_FILE_WITHOUT_KEYS,
 };
 

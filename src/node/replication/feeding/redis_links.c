@@ -281,6 +281,7 @@ struct detachment *redis_links_offer(struct replicator *replicator,
         link->accepts_stale = words->wants_file && words->accepts_stale;
         link->file_kind = words->without_keys ? REDIS_FILE_WITHOUT_KEYS
                           : words->is_valkey  ? REDIS_FILE_OF_VALKEY
+                          : words->wants_file ? REDIS_FILE_OF_BACKUP
                                               : REDIS_FILE_OF_REDIS;
     }
     return &arrival->of.detachment;
