@@ -72,9 +72,9 @@ def acl_table_check(connections: list[Connection], differences: Differences) -> 
     """Returns None or the text that lists what differs and is not allowed."""
     reference, subject = connections
     commands = commands_of(connections)
-    # The reference runs without the modules that bring these two categories.
+    # The reference runs without the modules that bring these categories.
     categories = [name.payload.decode() for name in subject.command("ACL", "CAT").children
-                  if name.payload not in (b"json", b"bloom")]
+                  if name.payload not in (b"json", b"bloom", b"search")]
     table = [*RULES, *(f"~* &* {start}@{name}" for name in categories for start in ("+", "+@all -"))]
     if not reference.command("ACL", "SETUSER", "u", "alldbs").is_error:
         table += DATABASE_RULES

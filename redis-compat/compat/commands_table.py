@@ -14,9 +14,9 @@ SYNTAX_COLUMNS = 88
 # The groups of COMMAND DOCS, in the order of the page.
 GROUP_TITLES = {"string": "String", "bitmap": "Bitmap", "hash": "Hash", "generic": "Key", "list": "List",
                 "set": "Set", "sorted-set": "Sorted set", "stream": "Stream", "geo": "Geospatial",
-                "hyperloglog": "HyperLogLog", "json": "JSON", "bf": "Bloom filter", "transactions": "Transaction",
-                "pubsub": "Publish and subscribe", "connection": "Connection", "server": "Server",
-                "scripting": "Script and function", "cluster": "Cluster", "sentinel": "Sentinel"}
+                "hyperloglog": "HyperLogLog", "json": "JSON", "bf": "Bloom filter", "search": "Search",
+                "transactions": "Transaction", "pubsub": "Publish and subscribe", "connection": "Connection",
+                "server": "Server", "scripting": "Script and function", "cluster": "Cluster", "sentinel": "Sentinel"}
 
 Fields = Dict[str, Any]
 

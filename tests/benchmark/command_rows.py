@@ -18,6 +18,8 @@ SERVER_OPTIONS = ("--enable-debug-command", "yes")
 EXEMPT = {
     "bf.load": "only replays Valkey's append-only file",
     "clusterscan": "needs a cluster",
+    "ft._list": "manages indexes", "ft.create": "manages indexes", "ft.dropindex": "manages indexes",
+    "ft.info": "manages indexes", "ft.aggregate": "has its own benchmark", "ft.search": "has its own benchmark",
     "function|delete": "manages libraries", "function|flush": "manages libraries",
     "function|restore": "manages libraries",
     "lolwut": "prints something else in each server",

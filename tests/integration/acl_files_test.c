@@ -109,12 +109,12 @@ END_TEST
     "+get +cluster|syncslots -module|load +@array -@topk +vadd +topk.add -ft.config|set +arget|a"
 
 START_TEST(rules_for_absent_commands_are_kept_and_allow_nothing) {
-    struct server server = start_with_file("user ann on >a ~* " ABSENT_RULES " (+@SEARCH)\n");
+    struct server server = start_with_file("user ann on >a ~* " ABSENT_RULES " (+@TDIGEST)\n");
     server_expect_log(&server, "kept but ignored. Found 9, such as '+cluster|syncslots'");
     redisContext *client = server_connect(&server);
     EXPECT(client, "+OK", "ACL SAVE");
     EXPECT(client, "+OK", "ACL LOAD");
-    EXPECT_PART(client, "-@all " ABSENT_RULES " (resetchannels -@all +@search)", "ACL LIST");
+    EXPECT_PART(client, "-@all " ABSENT_RULES " (resetchannels -@all +@tdigest)", "ACL LIST");
     ck_assert(may_run(client, "GET a"));
     ck_assert(!may_run(client, "CLUSTER INFO"));
     set_rules(client, "+@all -module|load");

@@ -1,5 +1,5 @@
-"""JSON documents and Bloom filters on their way in and out: stored versions, files, the stream to a replica, the
-check before a move, and what clients ask first."""
+"""JSON documents, Bloom filters and search indexes on their way in and out: stored versions, files, the stream to a
+replica, the check before a move, undo and restore, and what clients ask first."""
 
 import os
 import struct
@@ -9,7 +9,9 @@ from pathlib import Path
 from typing import Any, List, Sequence, Union
 from unittest import mock
 
+from compat.cluster import wait_until
 from compat.server import REDIS_SERVER
+from foreign_data_test import server_log
 from restore_test import rdb_file, rdb_string
 from tarn_cluster.fingerprint import read_fingerprints
 from tarn_cluster.link import Access, NodeError, Word
@@ -17,6 +19,7 @@ from tarn_cluster.source_types import check_types
 from tarn_cluster.wire import Wire, encode
 from undo_test import IN_CLUSTER, TARN_SERVER, TOP, Node, Tools
 
+SCHEMA = ("PREFIX", 1, "doc:", "SCHEMA", "n", "NUMERIC")
 DEPTH_MAX = 128
 CBOR_TEXTS = {
     "a2616201616182f4f5": '{"b":1,"a":[false,true]}', "8380a0f6": "[[],{},null]", "07": "7",
@@ -153,6 +156,46 @@ class ModuleTypes(Tools):
         with self.assertRaisesRegex(NodeError, "the search index products$"):
             check_types(source, self.start())
 
+    def test_a_replica_of_redis_gets_no_search_index(self) -> None:
+        node = self.start("--repl-diskless-sync-delay", "0")
+        node.ask("FT.CREATE", "first", *SCHEMA)
+        replica = self.start("--replicaof", "127.0.0.1", str(node.address.port), "--loglevel", "debug", program=REDIS_SERVER)
+        wait_until("the replica has synced", lambda: replica.info("master_link_status") == "up")
+        node.ask_in_turn([("FT.CREATE", "second", *SCHEMA), ("HSET", "doc:1", "n", 1), ("FT.DROPINDEX", "first", "DD"),
+                          ("SET", "end", 1)])
+        wait_until("the stream has arrived", lambda: replica.ask("KEYS", "*") == [b"end"])
+        self.assertEqual(replica.info("unexpected_error_replies"), "0")
+        self.assertNotIn("tarn-search", server_log(replica))
+
+    def check_indexes_come_back(self, node: Node) -> None:
+        """Loses an index and its documents in three ways, and gets them back by undo and restore."""
+        def documents() -> Any:
+            return node.ask("FT.SEARCH", "books", "@n:[2 3]", "NOCONTENT", "SORTBY", "n")
+        wait_until("the index is created", lambda: node.ask_each([("FT.CREATE", "books", *SCHEMA)]) in ([b"OK"], ["OK"]))
+        for owner in self.primaries():
+            owner.ask_each([("HSET", f"doc:{n}", "n", n) for n in range(8)])    # Other shards' keys are refused.
+        backup = os.path.join(self.folder, "backup")
+        self.tool("backup", backup)
+        self.flush()
+        self.assertIn("The search index books is missing now.", self.tool("diff", "--before", "FLUSHALL"))
+        self.assertNotIn("books", self.tool("undo", "--before", "FLUSHALL", "--match", "doc:2", "--dry-run"))
+        self.assertIn("The search index books was recreated.", self.tool("undo", "--before", "FLUSHALL", "--yes"))
+        self.assertEqual(documents(), [2, b"doc:2", b"doc:3"])
+        node.ask("FT.DROPINDEX", "books", "DD")
+        self.tool("undo", "--before", "FT.DROPINDEX", "--yes")
+        self.assertEqual(documents(), [2, b"doc:2", b"doc:3"])
+        self.flush()
+        self.tool("restore", backup, "--yes")
+        self.assertEqual(documents(), [2, b"doc:2", b"doc:3"])
+        self.assertIn("Kept the existing search index books", self.tool("restore", backup, "--yes"))
+
+    def test_undo_and_restore_bring_search_indexes_back_to_a_server(self) -> None:
+        self.check_indexes_come_back(self.start())
+
+    def test_undo_and_restore_bring_search_indexes_back_to_a_cluster(self) -> None:
+        self.create(2)
+        self.check_indexes_come_back(self.nodes[0])
+
     def test_a_filter_of_valkey_compares_equal_to_its_copy(self) -> None:
         valkey = mock.Mock()
         valkey.ask_all.return_value = [b"bloomfltr", -1]
@@ -165,15 +208,15 @@ class ModuleTypes(Tools):
         with closing(Wire(self.start().address, Access())) as wire, self.assertRaisesRegex(NodeError, "rejected DUMP:"):
             wire.ask(b"DUMP")
 
-    def test_clients_find_both_modules_and_no_search(self) -> None:
+    def test_clients_find_the_three_modules(self) -> None:
         node = self.start()
         major, minor = map(int, node.info("redis_version").split(".")[:2])
         modules = [[b"name", name, b"ver", major * 10000 + minor * 100, b"path", b"", b"args", []]
-                   for name in (b"ReJSON", b"bf")]
+                   for name in (b"ReJSON", b"bf", b"search")]
         self.assertEqual((node.ask("MODULE", "LIST"), node.ask("HELLO")[-1]), (modules, modules))
         self.assertRegex(node.text("INFO", "modules"), "module:name=ReJSON,ver=.*\nmodule:name=bf,ver=")
         self.assertEqual([row and row[3:6] for row in node.ask("COMMAND", "INFO", "JSON.SET", "BF.ADD", "FT.SEARCH")],
-                         [[1, 1, 1], [1, 1, 1], None])
+                         [[1, 1, 1], [1, 1, 1], [0, 0, 0]])
         self.assertEqual({name[:3] for name in node.ask("COMMAND", "LIST", "FILTERBY", "MODULE", "bf")}, {b"bf."})
         node.ask_in_turn(CHANGES)
         for option, line in (("--bigkeys", "2 MBbloom--s with"), ("--memkeys", "Biggest ReJSON-RL found '?\"large")):
