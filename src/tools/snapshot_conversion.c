@@ -5,6 +5,7 @@
 #include "core/commands/families.h"
 #include "core/commands/redis_version.h"
 #include "core/execute/conversion.h"
+#include "core/search/commands/search_define.h"
 #include "tools/file_place.h"
 #include "tools/tool_input.h"
 
@@ -75,8 +76,9 @@ static void print_import(const struct import_result *result) {
 
 /* Converts a Redis file to a snapshot, and prints a summary. */
 static enum import_status import_file(const struct conversion_plan *plan, struct buffer *report) {
+    static const struct command *const families[] = {DATA_COMMAND_FAMILIES, search_define_commands};
     struct command_table *commands =
-        command_table_new(data_command_families, data_command_families_count);
+        command_table_new(families, sizeof(families) / sizeof(families[0]));
     struct import_result result;
     enum import_status status = conversion_to_snapshot(plan, commands, &result, report);
     command_table_free(commands);
