@@ -210,7 +210,10 @@ START_TEST(exported_files_bring_definitions_back) {
     EXPECT(client, "+OK", "SAVE");
     for (size_t i = 0; i < UNIT_COUNT(commands); i++) {
         struct server copy = start_on_file(&server, commands[i]);
+        char path[sizeof(copy.folder) + sizeof("/appendonly.aof")];
         expect_filled(&copy);
+        snprintf(path, sizeof(path), "%s/appendonly.aof", copy.folder);
+        unlink(path);
         server_stop(&copy);
     }
     redisFree(client);
