@@ -6,7 +6,7 @@
  * first.
  *
  * Invariant: the bytes of all slots are the heap's used_bytes without what watches and tracked keys
- * take.
+ * take. The slots share the structures of a search index, so these count with an estimate instead.
  *
  * One thread at a time, as for the store.
  */
@@ -33,6 +33,20 @@ static inline void store_charge(struct store *store, uint16_t slot) {
         store_settle(store);
         store->charged = slot - store->slot_first;
         __builtin_prefetch(&store->slot_bytes[store->charged], 1); /* for the next settling */
+    }
+}
+
+/* The heap has grown by this many bytes, which may be negative, and which belong to no slot. */
+static inline void store_exempt(struct store *store, int64_t bytes) {
+    if (store->slot_bytes != NULL) {
+        store->settled_bytes += (size_t)bytes;
+    }
+}
+
+/* Adds to the slot's estimated share of exempt memory. The caller later subtracts the same amount. */
+static inline void store_charge_share(struct store *store, uint16_t slot, int64_t bytes) {
+    if (store->slot_bytes != NULL) {
+        store->slot_bytes[slot - store->slot_first] += bytes;
     }
 }
 

@@ -18,7 +18,7 @@ struct search_index *index_new(struct store *store, const struct index_wanted *w
     index->stale = memory_alloc_zeroed(bits_bytes);
     index->hidden = memory_alloc_zeroed(bits_bytes);
     index->clock_ms = store->now_ms;
-    index_charge_begin(index, (uint16_t)store->slot_first);
+    index_charge_begin(index);
     for (uint32_t i = 0; i < definition->fields_count; i++) {
         if (definition->fields[i].type == INDEX_VECTOR) {
             index->fields[i].vectors = vector_column_new(
@@ -56,19 +56,11 @@ static bool free_shared_part(struct search_index *index) {
     return false;
 }
 
-/* The slots of all rows have paid for the shared parts, so they take turns to get the refund. */
-static void charge_next_row(struct search_index *index) {
-    uint32_t id = id_table_next(&index->rows, index->burial.charged_row);
-    id = id == ID_NONE ? id_table_next(&index->rows, 0) : id;
-    store_charge(index->store, index_row_at(index, id)->slot);
-    index->burial.charged_row = id + 1;
-}
-
 static void free_next_row(struct search_index *index) {
     struct heap *heap = &index->store->heap;
     const uint32_t id = id_table_next(&index->rows, index->burial.row);
     struct index_row *row = index_row_at(index, id);
-    store_charge(index->store, row->slot);
+    index_row_charge(index, row, 0);
     for (uint32_t i = 0; i < index->definition->fields_count; i++) {
         if (index->definition->fields[i].type == INDEX_VECTOR) {
             vector_column_put(index->fields[i].vectors, heap, id, NULL, 0);
@@ -79,26 +71,36 @@ static void free_next_row(struct search_index *index) {
     index->burial.row = id + 1;
 }
 
-/* The `free` of struct type. An index without rows has no shared parts. */
-static bool free_step(struct store *store, void *large, size_t *elements) {
-    struct search_index *index = large;
+/* Frees parts and rows, of which it counts down `elements`. Returns whether the index has nothing
+ * left in the heap. An index without rows has no shared parts. */
+static bool free_content(struct search_index *index, size_t *elements) {
     for (; index->rows.count > 0; --*elements) {
         if (*elements == 0) {
             return false;
-        }
-        if (index->burial.row == 0) {
-            charge_next_row(index);
         }
         if (index->burial.row != 0 || !free_shared_part(index)) {
             free_next_row(index);
         }
     }
-    store_charge(store, (uint16_t)store->slot_first);
     for (uint32_t i = 0; i < index->definition->fields_count; i++) {
         if (index->definition->fields[i].type == INDEX_VECTOR) {
-            vector_column_free(index->fields[i].vectors, &store->heap);
+            vector_column_free(index->fields[i].vectors, &index->store->heap);
         }
     }
+    return true;
+}
+
+/* The `free` of struct type. */
+static bool free_step(struct store *store, void *large, size_t *elements) {
+    struct search_index *index = large;
+    ASSERT(index->store == store);
+    index_charge_begin(index);
+    const bool is_empty = free_content(index, elements);
+    index_charge_end(index);
+    if (!is_empty) {
+        return false;
+    }
+    ASSERT(index->heap_bytes == 0);
     index_definition_release(index->definition);
     memory_free(index->stale);
     memory_free(index->hidden);

@@ -39,8 +39,9 @@ struct index_row {
     int64_t due_ms; /* the row's key in its queue; 0 unless that is ROWS_DUE */
     uint32_t key_length;
     uint32_t cells_count;
-    float words_weight;  /* of all words, by the weights of their fields */
-    float frequency_max; /* the same for the most frequent word or stem */
+    uint32_t share_bytes; /* an estimate of the index's memory for this row */
+    float words_weight;   /* of all words, by the weights of their fields */
+    float frequency_max;  /* the same for the most frequent word or stem */
     uint16_t slot;
     uint8_t queue : 2;
     uint8_t state : 2;
@@ -64,6 +65,7 @@ struct search_index {
     uint64_t serial;
     uint64_t version;
     size_t heap_bytes;
+    size_t heap_began_bytes; /* of the store, at index_charge_begin() */
     bool is_spare; /* it has followed its keys to another database, and may be adopted there */
 
     struct id_table rows;   /* a page's flags are its shown rows */
@@ -90,7 +92,6 @@ struct search_index {
     struct {
         uint32_t row;
         uint32_t term;
-        uint32_t charged_row;
     } burial; /* cursors */
     union field_index fields[];
 };

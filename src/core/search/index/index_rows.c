@@ -68,6 +68,7 @@ void index_row_remove(struct search_index *index, uint32_t id) {
     ASSERT(row->state != ROW_SHOWN && row->cells_count == 0);
     const struct place place = place_of_row(index, id);
     index_row_touch(index, id);
+    index_row_charge(index, row, 0);
     index_row_set_state(index, id, ROW_UNREAD);
     index_row_queue(index, id, ROWS_NONE);
     pair_set_remove(&index->places, heap,

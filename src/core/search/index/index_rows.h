@@ -10,14 +10,23 @@
 #include "core/store/place.h"
 #include "core/store/slot_memory.h"
 
-/* Counts the heap's changes toward the slot and the index, until index_charge_end(). */
-static inline void index_charge_begin(struct search_index *index, uint16_t slot) {
-    store_charge(index->store, slot);
-    index->heap_bytes -= index->store->heap.used_bytes;
+/* Counts the heap's changes toward the index, until index_charge_end(). */
+static inline void index_charge_begin(struct search_index *index) {
+    index->heap_began_bytes = index->store->heap.used_bytes;
 }
 
 static inline void index_charge_end(struct search_index *index) {
-    index->heap_bytes += index->store->heap.used_bytes;
+    const size_t grown_bytes = index->store->heap.used_bytes - index->heap_began_bytes;
+    index->heap_bytes += grown_bytes;
+    store_exempt(index->store, (int64_t)grown_bytes);
+}
+
+/* Sets the memory that the row's slot is charged for it. */
+static inline void index_row_charge(struct search_index *index, struct index_row *row,
+                                    uint64_t bytes) {
+    const uint32_t share_bytes = bytes < UINT32_MAX ? (uint32_t)bytes : UINT32_MAX;
+    store_charge_share(index->store, row->slot, (int64_t)share_bytes - row->share_bytes);
+    row->share_bytes = share_bytes;
 }
 
 /* Returns the key in search_index.places. The keys of a slot are adjacent. */

@@ -7,7 +7,6 @@
 #include "core/search/index/index_life.h"
 #include "core/search/index/index_upkeep.h"
 #include "core/search/index/indexer.h"
-#include "core/store/slot_memory.h"
 
 struct index_set {
     struct store_indexes base;
@@ -64,7 +63,6 @@ static void after_key(const struct place *place, const struct key_change *change
         if (index->database == place->database &&
             index_definition_covers(index->definition, place->key)) {
             index_note_key(index, place, change);
-            store_charge(place->store, place->slot);
             set->idle_ms = INT64_MIN;
         }
     }

@@ -20,7 +20,7 @@ static uint64_t queued(const struct search_index *index, enum row_queue queue) {
 /* ---- rows ---- */
 
 static void queue_row(struct search_index *index, uint32_t id, enum row_queue queue) {
-    index_charge_begin(index, index_row_at(index, id)->slot);
+    index_charge_begin(index);
     index_row_queue(index, id, queue);
     index_charge_end(index);
 }
@@ -44,7 +44,7 @@ static int64_t refresh_first(struct search_index *index, enum row_queue queue, i
 
 /* Marks a key's row. With ID_NONE, the row is created. */
 static void mark(struct search_index *index, const struct place *place, uint32_t id) {
-    index_charge_begin(index, place->slot);
+    index_charge_begin(index);
     id = id == ID_NONE ? index_row_add(index, place) : id;
     index_row_touch(index, id);
     index_row_queue(index, id, ROWS_MARKED);
@@ -83,7 +83,7 @@ static bool apply_unread(struct search_index *index, uint32_t id, const struct e
     if (change->kind == KEY_CHANGE_FIELD) {
         return !entry_is_expiring_hash(entry) && !has_identifier(index->definition, change->field);
     }
-    index_charge_begin(index, row->slot);
+    index_charge_begin(index);
     index_row_schedule(index, id, entry_expiry(entry));
     index_charge_end(index);
     return true;

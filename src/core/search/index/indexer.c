@@ -10,6 +10,12 @@
 /* Keeps the sum of all rows' weights within 64 bits. */
 #define WORDS_WEIGHT_MAX 1e9
 
+/* The memory of the shared structures for one row, posting, number, or term with one row. */
+#define ROW_SHARE_BYTES 32
+#define POSTING_SHARE_BYTES 6
+#define NUMBER_SHARE_BYTES 16
+#define TERM_SHARE_BYTES 64
+
 #define ROW_WORK 80
 #define HASH_FIELD_WORK 8
 #define JSON_FIELD_WORK 25
@@ -33,7 +39,9 @@ struct indexer {
     struct buffer cells;
     struct buffer uses; /* a hash table with open addressing */
     size_t uses_mask;
+    /* Of the current operation. */
     int64_t work;
+    uint64_t share_bytes;
 };
 
 struct indexer *indexer_new(void) {
@@ -143,12 +151,16 @@ static void append_section(struct search_index *index, uint32_t id, uint16_t pos
     const struct index_field *field = &index->definition->fields[position];
     if (field->type == INDEX_NUMERIC) {
         buffer_append(&indexer->cells, values->numbers, values->count * sizeof(double));
+        indexer->share_bytes += values->count * NUMBER_SHARE_BYTES;
         return;
     }
     if (field->type == INDEX_VECTOR) {
         vector_column_put(index->fields[position].vectors, &index->store->heap, id, values->vectors,
                           values->count);
-        indexer->work += (int64_t)(values->count * field->vector.dimensions);
+        const size_t components = values->count * field->vector.dimensions;
+        indexer->work += (int64_t)components;
+        indexer->share_bytes +=
+            components * (index->definition->is_on_json ? 1 + sizeof(float) : 1);
         return;
     }
     if (field->is_sortable) {
@@ -281,7 +293,10 @@ static void change_postings(const struct rewrite *rewrite) {
                                                               rewrite->id);
             indexer->work += POSTING_WORK;
         }
-        if (term->rows_count == 0) {
+        if (is_posted) {
+            indexer->share_bytes +=
+                term->rows_count == 1 ? TERM_SHARE_BYTES + term->length : POSTING_SHARE_BYTES;
+        } else if (term->rows_count == 0) {
             vocabulary_remove(&index->vocabulary, heap, term);
             indexer->work += TERM_WORK;
         }
@@ -337,6 +352,10 @@ static void rewrite_row(struct search_index *index, uint32_t id, enum row_state 
                                                                           : WORDS_WEIGHT_MAX);
     index->words_weight_parts += index_row_weight_parts(row);
     index_row_put_cells(index, id, rewrite.is_shown ? rewrite.new : (struct cell_run){.count = 0});
+    row = index_row_at(index, id);
+    index_row_charge(index, row,
+                     ROW_SHARE_BYTES + index_row_bytes(row->cells_count, row->key_length) +
+                         (rewrite.is_shown ? index->indexer->share_bytes : 0));
     index_row_set_state(index, id, state);
     index_row_touch(index, id);
 }
@@ -352,13 +371,13 @@ static int64_t finish(struct indexer *indexer) {
     }
     const int64_t work = ROW_WORK + indexer->work;
     indexer->work = 0;
+    indexer->share_bytes = 0;
     return work;
 }
 
 int64_t indexer_remove(struct search_index *index, uint32_t id) {
-    const struct index_row *row = index_row_at(index, id);
-    index_charge_begin(index, row->slot);
-    if (row->state == ROW_SHOWN) {
+    index_charge_begin(index);
+    if (index_row_at(index, id)->state == ROW_SHOWN) {
         rewrite_row(index, id, ROW_UNREAD);
     }
     index_row_remove(index, id);
@@ -369,8 +388,6 @@ int64_t indexer_remove(struct search_index *index, uint32_t id) {
 int64_t indexer_read(struct search_index *index, uint32_t id, const struct row_source *source) {
     struct indexer *indexer = index->indexer;
     struct document *document = indexer->document;
-    const uint16_t slot = index_row_at(index, id)->slot;
-    store_charge(index->store, slot); /* The copy of a cold value is in the heap. */
     if (source->fetched != NULL
             ? !document_open_fetched(document, index->store, source->entry, *source->fetched,
                                      source->now_ms)
@@ -387,7 +404,7 @@ int64_t indexer_read(struct search_index *index, uint32_t id, const struct row_s
     const int64_t due_ms = is_key_first ? key_ms : fields_ms;
     ASSERT(due_ms == ENTRY_NO_EXPIRY || due_ms > source->now_ms);
 
-    index_charge_begin(index, slot);
+    index_charge_begin(index);
     rewrite_row(index, id, read_cells(index, id) ? ROW_SHOWN : ROW_UNSUITABLE);
     index_row_at(index, id)->has_expiring_fields = fields_ms != ENTRY_NO_EXPIRY;
     index_row_schedule(index, id, due_ms);
