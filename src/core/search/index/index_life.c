@@ -16,6 +16,7 @@ struct search_index *index_new(struct store *store, const struct index_wanted *w
     index->database = wanted->database;
     index->vocabulary.secret = store->secret;
     index->stale = memory_alloc_zeroed(bits_bytes);
+    index->replaced = memory_alloc_zeroed(bits_bytes);
     index->hidden = memory_alloc_zeroed(bits_bytes);
     index->clock_ms = store->now_ms;
     index_charge_begin(index);
@@ -103,6 +104,7 @@ static bool free_step(struct store *store, void *large, size_t *elements) {
     ASSERT(index->heap_bytes == 0);
     index_definition_release(index->definition);
     memory_free(index->stale);
+    memory_free(index->replaced);
     memory_free(index->hidden);
     memory_free(index);
     return true;

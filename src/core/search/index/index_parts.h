@@ -1,7 +1,8 @@
 /* The structures of an index, for the files of this directory.
  *
- * A key that an index covers has a row from its first change on. The row is hidden until its
- * document has been read, and also while that is unsuitable.
+ * A key that an index covers has a row from its first change on. Readers see only the shown rows:
+ * those whose document is indexed and whose slot is not hidden. Hidden keys are indexed too, so a
+ * slot migration pays for indexing while it runs, and its commit only changes a bit of each row.
  *
  *   changed key, stale slot -> MARKED --+-> NONE, or DUE if something in the document will expire
  *                                       +-> COLD, if the value is on disk -> NONE or DUE
@@ -21,9 +22,9 @@
 
 enum row_queue { ROWS_MARKED, ROWS_COLD, ROWS_DUE, ROW_QUEUES, ROWS_NONE = ROW_QUEUES };
 
-enum row_state { ROW_UNREAD, ROW_SHOWN, ROW_UNSUITABLE };
+enum row_state { ROW_UNREAD, ROW_INDEXED, ROW_UNSUITABLE };
 
-/* The key follows the cells. Only a shown row has cells: first the position after each field's
+/* The key follows the cells. Only an indexed row has cells: first the position after each field's
  * section, then the sections.
  *
  *   FIELD      SECTION
@@ -45,6 +46,7 @@ struct index_row {
     uint16_t slot;
     uint8_t queue : 2;
     uint8_t state : 2;
+    bool is_hidden : 1;
     bool has_expiring_fields;
     uint32_t cells[];
 };
@@ -72,18 +74,21 @@ struct search_index {
     struct pair_set places; /* the slot and hash of each row's key */
     struct pair_set queues[ROW_QUEUES];
     uint64_t documents; /* shown rows */
-    uint64_t failures;  /* unsuitable rows */
-    uint64_t words_weight_parts;
+    uint64_t failures;  /* unsuitable rows that are not hidden */
+    uint64_t hidden_documents;
+    uint64_t words_weight_parts; /* of the shown rows */
     struct vocabulary vocabulary;
 
-    /* Slots whose keys have changed without marks. These have a bit for each slot of the store. */
-    uint64_t *stale;
-    uint64_t *hidden; /* as of the last index_follow_hiding() */
+    /* These have a bit for each slot of the store. */
+    uint64_t *stale;    /* its rows must be checked */
+    uint64_t *replaced; /* it is stale, and its keys have changed without marks */
+    uint64_t *hidden;   /* as of the last index_follow_hiding() */
     uint32_t stale_count;
     struct slot_scan {
-        uint32_t slot;     /* relative to the store's first */
-        bool is_at_keys;   /* its rows have been checked */
-        uint64_t position; /* in `places`, or in the slot's table */
+        uint32_t slot;         /* relative to the store's first */
+        struct pair next_row;  /* in `places`; zeroed at first */
+        bool is_at_keys;       /* its rows have been checked */
+        uint64_t key_position; /* in the slot's table */
     } scan;
     int64_t clock_ms; /* the store's latest time */
     struct index_fetch *fetch;

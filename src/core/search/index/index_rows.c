@@ -12,9 +12,6 @@ struct place index_place_of(const struct search_index *index, uint16_t slot, str
 }
 
 const struct entry *index_entry_at(const struct search_index *index, const struct place *place) {
-    if (store_hides(index->store, index->database, place->slot)) {
-        return NULL;
-    }
     const struct table_cell *cell =
         store_find(index->store, index->database, place->slot, place->hash, place->key);
     const struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
@@ -58,6 +55,7 @@ uint32_t index_row_add(struct search_index *index, const struct place *place) {
     const uint32_t id = id_table_add(&index->rows, heap, row);
     pair_set_add(&index->places, heap,
                  (struct pair){.key = index_place_key(place->slot, place->hash), .value = id});
+    index_row_follow_hiding(index, id);
     index_row_touch(index, id);
     return id;
 }
@@ -65,7 +63,7 @@ uint32_t index_row_add(struct search_index *index, const struct place *place) {
 void index_row_remove(struct search_index *index, uint32_t id) {
     struct heap *heap = &index->store->heap;
     struct index_row *row = index_row_at(index, id);
-    ASSERT(row->state != ROW_SHOWN && row->cells_count == 0);
+    ASSERT(row->state != ROW_INDEXED && row->cells_count == 0);
     const struct place place = place_of_row(index, id);
     index_row_touch(index, id);
     index_row_charge(index, row, 0);
@@ -83,15 +81,35 @@ void index_row_touch(struct search_index *index, uint32_t id) {
     id_table_page(&index->rows, id)->version = index->version;
 }
 
+/* Adds the row to the index's counts and to the shown rows, or with a `sign` of -1 takes it out. */
+static void count_row(struct search_index *index, uint32_t id, int64_t sign) {
+    const struct index_row *row = index_row_at(index, id);
+    if (row->is_hidden) {
+        index->hidden_documents += row->state == ROW_INDEXED ? (uint64_t)sign : 0;
+    } else if (row->state == ROW_UNSUITABLE) {
+        index->failures += (uint64_t)sign;
+    } else if (row->state == ROW_INDEXED) {
+        index->documents += (uint64_t)sign;
+        index->words_weight_parts += (uint64_t)sign * index_row_weight_parts(row);
+        id_table_page(&index->rows, id)->flags ^= id_bit(id);
+        ASSERT_IN_TESTS(index_shows_row(index, id) == (sign > 0));
+    }
+}
+
 void index_row_set_state(struct search_index *index, uint32_t id, enum row_state state) {
+    count_row(index, id, -1);
+    index_row_at(index, id)->state = state & 3U;
+    count_row(index, id, 1);
+}
+
+void index_row_follow_hiding(struct search_index *index, uint32_t id) {
     struct index_row *row = index_row_at(index, id);
-    struct id_page *page = id_table_page(&index->rows, id);
-    index->documents -= row->state == ROW_SHOWN;
-    index->failures -= row->state == ROW_UNSUITABLE;
-    row->state = state & 3U;
-    index->documents += state == ROW_SHOWN;
-    index->failures += state == ROW_UNSUITABLE;
-    page->flags = state == ROW_SHOWN ? page->flags | id_bit(id) : page->flags & ~id_bit(id);
+    if (row->is_hidden != store_hides(index->store, index->database, row->slot)) {
+        count_row(index, id, -1);
+        row->is_hidden = !row->is_hidden;
+        count_row(index, id, 1);
+        index_row_touch(index, id);
+    }
 }
 
 static void enqueue(struct search_index *index, uint32_t id, enum row_queue queue, int64_t due_ms) {

@@ -36,7 +36,7 @@ static inline uint64_t index_place_key(uint32_t slot, uint64_t hash) {
 
 /* Returns the place of a key in the index's database, without its cell. */
 struct place index_place_of(const struct search_index *index, uint16_t slot, struct span key);
-/* Returns the entry at the place, or NULL if there is none, or it is hidden or of another type. */
+/* Returns the entry at the place, or NULL if there is none, or it has another type. */
 const struct entry *index_entry_at(const struct search_index *index, const struct place *place);
 const struct entry *index_entry_of_row(const struct search_index *index, uint32_t id);
 
@@ -44,12 +44,15 @@ const struct entry *index_entry_of_row(const struct search_index *index, uint32_
 uint32_t index_row_find(const struct search_index *index, const struct place *place);
 /* Creates an unread row, which is in no queue. */
 uint32_t index_row_add(struct search_index *index, const struct place *place);
-/* Frees a row that is not shown. */
+/* Frees a row that is not indexed. */
 void index_row_remove(struct search_index *index, uint32_t id);
 
 /* Gives the row a new version. */
 void index_row_touch(struct search_index *index, uint32_t id);
+/* A row's words_weight must not change while the row is indexed. */
 void index_row_set_state(struct search_index *index, uint32_t id, enum row_state state);
+/* Hides or shows the row, as the store does with its slot. */
+void index_row_follow_hiding(struct search_index *index, uint32_t id);
 /* Moves the row to a queue other than ROWS_DUE. */
 void index_row_queue(struct search_index *index, uint32_t id, enum row_queue queue);
 /* Moves the row to ROWS_DUE, or with ENTRY_NO_EXPIRY to no queue. */

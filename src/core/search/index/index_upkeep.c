@@ -118,14 +118,22 @@ static void flip_bit(uint64_t *bits, uint32_t slot) {
     bits[slot / 64] ^= UINT64_C(1) << slot % 64;
 }
 
-void index_note_slot(struct search_index *index, uint16_t slot) {
-    const uint32_t relative = slot - index->store->slot_first;
-    if (!has_bit(index->stale, relative)) {
-        flip_bit(index->stale, relative);
+/* Makes a slot stale, and starts its scan again. The slot is relative to the store's first. */
+static void make_stale(struct search_index *index, uint32_t slot) {
+    if (!has_bit(index->stale, slot)) {
+        flip_bit(index->stale, slot);
         index->stale_count++;
     }
-    if (index->scan.slot == relative) {
-        index->scan = (struct slot_scan){.slot = relative};
+    if (index->scan.slot == slot) {
+        index->scan = (struct slot_scan){.slot = slot};
+    }
+}
+
+void index_note_slot(struct search_index *index, uint16_t slot) {
+    const uint32_t relative = slot - index->store->slot_first;
+    make_stale(index, relative);
+    if (!has_bit(index->replaced, relative)) {
+        flip_bit(index->replaced, relative);
     }
 }
 
@@ -144,7 +152,7 @@ void index_follow_hiding(struct search_index *index) {
             flip_bit(index->hidden, i);
             const struct table *table = store_table(store, index->database, slot);
             if (table != NULL && table->element_count > 0) {
-                index_note_slot(index, slot);
+                make_stale(index, i);
             }
         }
     }
@@ -162,30 +170,38 @@ static void seek_stale(struct search_index *index) {
     }
 }
 
-/* Removes the slot's next row if its key is gone. The position is a key in `places`, so all rows
- * with one key are checked in one step. */
-static int64_t scan_rows(struct search_index *index, uint16_t slot) {
-    struct pair next = {.key = index_place_key(slot, 0) + index->scan.position};
-    int64_t work = SLOT_WORK;
-    for (bool is_first = true;; is_first = false) {
-        const struct pair_run run =
-            pair_set_read(&index->places, pair_set_rank(&index->places, next));
-        if (run.count == 0 || run.pairs[0].key >= index_place_key(slot + 1U, 0)) {
-            index->scan.is_at_keys = true;
-            index->scan.position = 0;
-            return work;
-        }
-        if (!is_first && run.pairs[0].key != next.key) {
-            index->scan.position = run.pairs[0].key - index_place_key(slot, 0);
-            return work;
-        }
-        next = run.pairs[0];
-        work += LOOKUP_WORK;
-        if (index_entry_of_row(index, next.value) == NULL) {
-            work += indexer_remove(index, next.value);
-        }
-        next.value++;
+static void end_scan(struct search_index *index) {
+    const uint32_t slot = index->scan.slot;
+    if (has_bit(index->replaced, slot)) {
+        flip_bit(index->replaced, slot);
     }
+    flip_bit(index->stale, slot);
+    index->stale_count--;
+    index->scan = (struct slot_scan){.slot = slot};
+}
+
+/* Hides or shows the slot's next rows. In a replaced slot, removes the first one whose key is gone. */
+static int64_t scan_rows(struct search_index *index, uint16_t slot) {
+    struct pair *next = &index->scan.next_row;
+    const bool is_replaced = has_bit(index->replaced, index->scan.slot);
+    next->key = next->key == 0 ? index_place_key(slot, 0) : next->key;
+    const struct pair_run run = pair_set_read(&index->places, pair_set_rank(&index->places, *next));
+    int64_t work = SLOT_WORK;
+    size_t i = 0;
+    for (; i < run.count && run.pairs[i].key < index_place_key(slot + 1U, 0); i++) {
+        const uint32_t id = run.pairs[i].value;
+        *next = (struct pair){.key = run.pairs[i].key, .value = id + 1};
+        index_row_follow_hiding(index, id);
+        work += is_replaced ? LOOKUP_WORK : KEY_WORK;
+        if (is_replaced && index_entry_of_row(index, id) == NULL) {
+            return work + indexer_remove(index, id);
+        }
+    }
+    index->scan.is_at_keys = run.count == 0 || i < run.count;
+    if (index->scan.is_at_keys && !is_replaced) {
+        end_scan(index);
+    }
+    return work;
 }
 
 struct key_scan {
@@ -211,13 +227,10 @@ static void scan_key(void *element, void *context) {
 static int64_t scan_keys(struct search_index *index, uint16_t slot) {
     const struct table *table = store_table(index->store, index->database, slot);
     struct key_scan scan = {.index = index, .slot = slot, .work = SLOT_WORK};
-    index->scan.position = table == NULL || store_hides(index->store, index->database, slot)
-                               ? 0
-                               : table_scan(table, index->scan.position, scan_key, &scan);
-    if (index->scan.position == 0) {
-        index->scan.is_at_keys = false;
-        flip_bit(index->stale, index->scan.slot);
-        index->stale_count--;
+    index->scan.key_position =
+        table == NULL ? 0 : table_scan(table, index->scan.key_position, scan_key, &scan);
+    if (index->scan.key_position == 0) {
+        end_scan(index);
     }
     return scan.work;
 }
@@ -231,12 +244,12 @@ static int64_t scan_step(struct search_index *index) {
 uint64_t index_keys_to_scan(const struct search_index *index) {
     uint64_t keys = queued(index, ROWS_COLD);
     for (uint32_t i = 0, left = index->stale_count; left > 0; i++) {
-        if (has_bit(index->stale, i)) {
+        if (has_bit(index->replaced, i)) {
             const struct table *table = store_table(index->store, index->database,
                                                     (uint16_t)(index->store->slot_first + i));
             keys += table == NULL ? 0 : table->element_count;
-            left--;
         }
+        left -= has_bit(index->stale, i);
     }
     return keys;
 }

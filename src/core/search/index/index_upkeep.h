@@ -5,8 +5,8 @@
  * for indexing, even in a long script or a WAL replay, and the index's memory is never far behind.
  * A deletion frees its row at once.
  *
- * Changes to many keys make their slots stale. Settling scans a stale slot in steps: first its rows
- * for keys that are gone, then its keys. A new index begins with all slots stale.
+ * Replacing or hiding a slot makes it stale. Settling scans a stale slot in steps: first its rows,
+ * and if it was replaced, then its keys. For a new index, all slots count as replaced.
  *
  * Thread: the store's.
  */
@@ -21,8 +21,9 @@
 /* A key that the index covers has changed. */
 void index_note_key(struct search_index *index, const struct place *place,
                     const struct key_change *change);
+/* Any keys of the slot may have changed. */
 void index_note_slot(struct search_index *index, uint16_t slot);
-/* Makes all slots with keys stale. */
+/* Counts all slots with keys as replaced. */
 void index_note_all(struct search_index *index);
 /* Makes the slots stale that have been hidden or shown since the last call. */
 void index_follow_hiding(struct search_index *index);
@@ -30,7 +31,7 @@ void index_follow_hiding(struct search_index *index);
 /* Returns the store's time from which settling has work that need not wait for the disk. That is
  * INT64_MIN for work that is due now, and INT64_MAX for none. */
 int64_t index_next_work_ms(const struct search_index *index);
-/* Returns the number of keys that are in stale slots or wait for the disk. */
+/* Returns the number of keys that are in replaced slots or wait for the disk. */
 uint64_t index_keys_to_scan(const struct search_index *index);
 
 #endif

@@ -207,7 +207,7 @@ struct rewrite {
     uint32_t id;
     struct cell_run old;
     struct cell_run new;
-    bool is_shown; /* false: the new cells only name terms that may have been created */
+    bool is_indexed; /* false: the new cells only name terms that may have been created */
     double words_weight;
     double frequency_max;
 };
@@ -287,7 +287,7 @@ static void change_postings(const struct rewrite *rewrite) {
         }
         struct term *term = vocabulary_term(&index->vocabulary, use->id);
         const bool was_posted = (use->contents & IN_OLD) != 0;
-        const bool is_posted = (use->contents & IN_NEW) != 0 && rewrite->is_shown;
+        const bool is_posted = (use->contents & IN_NEW) != 0 && rewrite->is_indexed;
         if (was_posted != is_posted) {
             (is_posted ? vocabulary_post : vocabulary_unpost)(&index->vocabulary, heap, term,
                                                               rewrite->id);
@@ -306,8 +306,8 @@ static void change_postings(const struct rewrite *rewrite) {
 static void change_numbers(const struct rewrite *rewrite, uint32_t position) {
     struct search_index *index = rewrite->index;
     const struct cell_run old = values_of(rewrite, rewrite->old, position);
-    const struct cell_run new = rewrite->is_shown ? values_of(rewrite, rewrite->new, position)
-                                                  : (struct cell_run){.count = 0};
+    const struct cell_run new = rewrite->is_indexed ? values_of(rewrite, rewrite->new, position)
+                                                    : (struct cell_run){.count = 0};
     if (span_equal(span_of(old.cells, old.count * sizeof(uint32_t)),
                    span_of(new.cells, new.count * sizeof(uint32_t)))) {
         return;
@@ -324,14 +324,14 @@ static void change_numbers(const struct rewrite *rewrite, uint32_t position) {
     index->indexer->work += (int64_t)(old.count + new.count) * POSTING_WORK;
 }
 
-/* Gives the row the indexer's cells if its new state is ROW_SHOWN, and otherwise no content. */
+/* Gives the row the indexer's cells if its new state is ROW_INDEXED, and otherwise no content. */
 static void rewrite_row(struct search_index *index, uint32_t id, enum row_state state) {
     struct index_row *row = index_row_at(index, id);
     struct rewrite rewrite = {.index = index,
                               .id = id,
                               .old = {.cells = row->cells, .count = row->cells_count},
                               .new = new_cells(index->indexer),
-                              .is_shown = state == ROW_SHOWN};
+                              .is_indexed = state == ROW_INDEXED};
     clear_uses(index->indexer, &rewrite);
     for (uint32_t i = 0; i < index->definition->fields_count; i++) {
         const struct index_field *field = &index->definition->fields[i];
@@ -340,22 +340,22 @@ static void rewrite_row(struct search_index *index, uint32_t id, enum row_state 
             note_uses(&rewrite, i, IN_NEW);
         } else if (field->type == INDEX_NUMERIC && !field->is_unsearchable) {
             change_numbers(&rewrite, i);
-        } else if (field->type == INDEX_VECTOR && !rewrite.is_shown) {
+        } else if (field->type == INDEX_VECTOR && !rewrite.is_indexed) {
             vector_column_put(index->fields[i].vectors, &index->store->heap, id, NULL, 0);
         }
     }
     change_postings(&rewrite);
-    index->words_weight_parts -= index_row_weight_parts(row);
-    const double weight = rewrite.is_shown ? rewrite.words_weight : 0;
+    index_row_set_state(index, id, ROW_UNREAD);
+    const double weight = rewrite.is_indexed ? rewrite.words_weight : 0;
     row->words_weight = (float)(weight < WORDS_WEIGHT_MAX ? weight : WORDS_WEIGHT_MAX);
     row->frequency_max = (float)(rewrite.frequency_max < WORDS_WEIGHT_MAX ? rewrite.frequency_max
                                                                           : WORDS_WEIGHT_MAX);
-    index->words_weight_parts += index_row_weight_parts(row);
-    index_row_put_cells(index, id, rewrite.is_shown ? rewrite.new : (struct cell_run){.count = 0});
+    index_row_put_cells(index, id,
+                        rewrite.is_indexed ? rewrite.new : (struct cell_run){.count = 0});
     row = index_row_at(index, id);
     index_row_charge(index, row,
                      ROW_SHARE_BYTES + index_row_bytes(row->cells_count, row->key_length) +
-                         (rewrite.is_shown ? index->indexer->share_bytes : 0));
+                         (rewrite.is_indexed ? index->indexer->share_bytes : 0));
     index_row_set_state(index, id, state);
     index_row_touch(index, id);
 }
@@ -377,7 +377,7 @@ static int64_t finish(struct indexer *indexer) {
 
 int64_t indexer_remove(struct search_index *index, uint32_t id) {
     index_charge_begin(index);
-    if (index_row_at(index, id)->state == ROW_SHOWN) {
+    if (index_row_at(index, id)->state == ROW_INDEXED) {
         rewrite_row(index, id, ROW_UNREAD);
     }
     index_row_remove(index, id);
@@ -405,7 +405,7 @@ int64_t indexer_read(struct search_index *index, uint32_t id, const struct row_s
     ASSERT(due_ms == ENTRY_NO_EXPIRY || due_ms > source->now_ms);
 
     index_charge_begin(index);
-    rewrite_row(index, id, read_cells(index, id) ? ROW_SHOWN : ROW_UNSUITABLE);
+    rewrite_row(index, id, read_cells(index, id) ? ROW_INDEXED : ROW_UNSUITABLE);
     index_row_at(index, id)->has_expiring_fields = fields_ms != ENTRY_NO_EXPIRY;
     index_row_schedule(index, id, due_ms);
     index_charge_end(index);

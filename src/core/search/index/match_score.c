@@ -40,32 +40,63 @@ static bool has_row(const struct term *term, uint32_t row) {
     return rank < term->rows_count && term_read(term, rank).rows[0] == row;
 }
 
-/* Adds the documents of each form of a word: all, or with a row, only that one. */
-static void count_word(struct matcher *matcher, uint32_t node, uint32_t row, uint64_t *counts) {
-    const uint32_t *terms = match_word_terms(matcher, node);
-    for (uint32_t form = 0; form < WORD_FORMS; form++) {
-        if (terms[form] != ID_NONE) {
-            const struct term *term = vocabulary_term(&matcher->index->vocabulary, terms[form]);
-            counts[matcher->nodes[node].counts_at + form] +=
-                row == ID_NONE ? term->rows_count : has_row(term, row);
+/* Returns the term of a counted word in one form, or NULL. */
+static const struct term *counted_term(struct matcher *matcher, uint32_t node, uint32_t form) {
+    const uint32_t id =
+        is_counted_word(matcher, node) ? match_word_terms(matcher, node)[form] : ID_NONE;
+    return id == ID_NONE ? NULL : vocabulary_term(&matcher->index->vocabulary, id);
+}
+
+/* Adds shown rows of a term, and returns whether the last one has been added. While the index has
+ * hidden rows, that takes a call for each part of the posting list. */
+static bool count_term(struct matcher *matcher, const struct term *term, uint64_t *count) {
+    const uint32_t rank = term_rank(term, matcher->counted_row);
+    matcher->work += WORD_WORK;
+    if (matcher->index->hidden_documents == 0 || rank == term->rows_count) {
+        *count += term->rows_count - rank;
+        return true;
+    }
+    const struct posting_run run = term_read(term, rank);
+    for (size_t i = 0; i < run.count; i++) {
+        *count += index_shows_row(matcher->index, run.rows[i]);
+    }
+    matcher->counted_row = run.rows[run.count - 1] + 1;
+    matcher->work += (int64_t)run.count / CELLS_PER_WORK;
+    return false;
+}
+
+/* Counts by posting lists. The cursor is 0 for the totals, and then one for each form of each node.
+ * Returns the next cursor. */
+static uint32_t count_lists(struct matcher *matcher, uint32_t cursor, uint64_t *counts) {
+    if (cursor == 0) {
+        counts[MATCH_COUNT_DOCUMENTS] += matcher->index->documents;
+        counts[MATCH_COUNT_WEIGHT_PARTS] += matcher->index->words_weight_parts;
+    } else {
+        const uint32_t node = (cursor - 1) / WORD_FORMS;
+        const uint32_t form = (cursor - 1) % WORD_FORMS;
+        const struct term *term = counted_term(matcher, node, form);
+        if (term != NULL &&
+            !count_term(matcher, term, &counts[matcher->nodes[node].counts_at + form])) {
+            return cursor;
+        }
+    }
+    matcher->counted_row = 0;
+    return cursor == matcher->query->nodes_count * WORD_FORMS ? MATCHER_END : cursor + 1;
+}
+
+/* Adds the terms of all counted words that a row has. */
+static void count_terms_of_row(struct matcher *matcher, uint32_t row, uint64_t *counts) {
+    for (uint32_t i = 0; i < matcher->query->nodes_count * WORD_FORMS; i++) {
+        const struct term *term = counted_term(matcher, i / WORD_FORMS, i % WORD_FORMS);
+        if (term != NULL) {
+            counts[matcher->nodes[i / WORD_FORMS].counts_at + i % WORD_FORMS] += has_row(term, row);
             matcher->work += WORD_WORK;
         }
     }
+    matcher->work += matcher->query->nodes_count;
 }
 
-/* Counts all documents for one node. Returns the next cursor. */
-static uint32_t count_node(struct matcher *matcher, uint32_t node, uint64_t *counts) {
-    if (node == 0) {
-        counts[MATCH_COUNT_DOCUMENTS] += matcher->index->documents;
-        counts[MATCH_COUNT_WEIGHT_PARTS] += matcher->index->words_weight_parts;
-    }
-    if (is_counted_word(matcher, node)) {
-        count_word(matcher, node, ID_NONE, counts);
-    }
-    return node + 1 == matcher->query->nodes_count ? MATCHER_END : node + 1;
-}
-
-/* Counts one row for all nodes, unless it is hidden. Returns the next cursor. */
+/* Counts one row for all nodes, unless matcher_hide() hides it. Returns the next cursor. */
 static uint32_t count_row(struct matcher *matcher, uint32_t id, uint64_t *counts) {
     const struct search_index *index = matcher->index;
     if (index_shows_row(index, id)) {
@@ -74,12 +105,7 @@ static uint32_t count_row(struct matcher *matcher, uint32_t id, uint64_t *counts
         if (!matcher->is_hidden(matcher->hiding_context, index_row_key(row))) {
             counts[MATCH_COUNT_DOCUMENTS]++;
             counts[MATCH_COUNT_WEIGHT_PARTS] += index_row_weight_parts(row);
-            for (uint32_t node = 0; node < matcher->query->nodes_count; node++) {
-                if (is_counted_word(matcher, node)) {
-                    count_word(matcher, node, id, counts);
-                }
-            }
-            matcher->work += matcher->query->nodes_count / CELLS_PER_WORK;
+            count_terms_of_row(matcher, id, counts);
         }
     }
     return id / ID_PAGE_IDS >= index->rows.pages_count ? MATCHER_END : id + 1;
@@ -91,7 +117,7 @@ void matcher_count(struct matcher *matcher, uint32_t *cursor, uint64_t *counts,
         *cursor = MATCHER_END;
     }
     while (*cursor != MATCHER_END && *work_left > 0) {
-        *cursor = matcher->is_hidden == NULL ? count_node(matcher, *cursor, counts)
+        *cursor = matcher->is_hidden == NULL ? count_lists(matcher, *cursor, counts)
                                              : count_row(matcher, *cursor, counts);
         *work_left -= 1 + match_take_work(matcher);
     }

@@ -98,6 +98,7 @@ struct matcher {
     struct match_set sets[MATCH_SETS_MAX];
     uint32_t sets_count;
     struct gathering gathering;
+    uint32_t counted_row; /* the next one in the posting list that is being counted */
 };
 
 /* Returns the first node of a node's subtree. */

@@ -57,7 +57,7 @@ bool search_index_settle(struct search_index *index, int64_t now_ms, int64_t *wo
 struct index_statistics {
     uint64_t documents;
     uint64_t terms;    /* distinct words */
-    uint64_t records;  /* entries of posting lists, and numbers */
+    uint64_t records;  /* entries of posting lists, and numbers; like `terms`, with hidden keys */
     uint64_t failures; /* documents that are left out because of an unsuitable value */
     uint64_t bytes;    /* including vector_bytes */
     uint64_t vector_bytes;

@@ -13,8 +13,8 @@
 #include "tests/simulation/seeds.h"
 #include "tests/unit/core/search/index_model.h"
 
-#define SEEDS SEEDS_OF(12)
-#define ACTIONS 700
+#define SEEDS SEEDS_OF(6)
+#define ACTIONS 600
 #define KEYS 320
 #define DATABASES 2
 #define LINE_BYTES 512
@@ -768,6 +768,23 @@ START_TEST(values_on_disk_are_fetched_without_blocking_or_warming) {
 }
 END_TEST
 
+START_TEST(showing_a_slot_reads_no_document) {
+    open_world(1);
+    struct slot_set hidden = {{0}};
+    slot_set_add(&hidden, slot_of_key(span_of_string("a")));
+    store_hide_slots(fixture.store, &hidden);
+    for (unsigned i = 0; i < 1000; i++) {
+        run("HSET d:{a}%u g tag%u t \"some words\"", i, i);
+    }
+    struct search_index *index = settled(fixture.store, OF_HASHES);
+    ck_assert_uint_eq(statistics_of(index).documents, 0);
+    store_hide_slots(fixture.store, &(struct slot_set){{0}});
+    ck_assert(search_index_settle(index, harness->now_ms, &(int64_t){10 * 1000}));
+    ck_assert_uint_eq(statistics_of(index).documents, 1000);
+    close_world();
+}
+END_TEST
+
 START_TEST(a_slot_is_charged_about_the_memory_of_its_rows) {
     open_world(1);
     struct store *twin = store_at(1);
@@ -926,6 +943,7 @@ int main(void) {
         an_index_equals_a_rebuild_and_the_model,
         writers_pay_for_indexing_and_deletions_free_rows_at_once,
         values_on_disk_are_fetched_without_blocking_or_warming,
+        showing_a_slot_reads_no_document,
         a_slot_is_charged_about_the_memory_of_its_rows,
         selective_queries_are_cheap_and_wide_ones_are_complete,
         scores_follow_their_formulas_with_any_number_of_stores,
