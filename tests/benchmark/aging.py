@@ -28,6 +28,8 @@ SERVER_CORES, LOAD_CORES = {min(os.sched_getaffinity(0))}, {max(os.sched_getaffi
 PEER_DEFRAG = ("--activedefrag", "yes", "--active-defrag-ignore-bytes", "10mb", "--active-defrag-cycle-min", "25")
 RESIDENT_TARGET, CPU_TARGET, STEP_TARGET, COUNTED_TARGET, KEY_BYTES_TARGET = 1.15, 1.15, 1.0, 1.01, 1.0
 KEYS = 1_000_000
+INDEX = ("FT.CREATE documents SCHEMA text TEXT group TAG number NUMERIC "
+         "vector VECTOR FLAT 6 TYPE FLOAT32 DIM 64 DISTANCE_METRIC COSINE")  # the fields of aging_load.c
 WAIT_SECONDS_MAX = 300
 
 
@@ -103,15 +105,42 @@ def age(drifting: list[Cache], steady: Cache, maxmemory: int, turns: int) -> Non
               f"CPU ratio so far {drifting[0].cpu_us() / steady.cpu_us():.3f}", flush=True)
 
 
+def prepare(bench: Bench) -> tuple[int, list[str], tuple[str, ...]]:
+    """Returns maxmemory, the beginning of the client's command line, and the options of the servers."""
+    maxmemory = (bench.options.maxmemory or (QUICK_MEMORY_MIB if bench.quick else MEMORY_MIB)) * MIB
+    return (maxmemory, [bench.compile("aging_load", "program", "replies"), str(maxmemory)],
+            ("--bind", "127.0.0.1", "--maxmemory", str(maxmemory), "--maxmemory-policy", "allkeys-lfu"))
+
+
+def write_text(bench: Bench) -> str:
+    """Writes the file from which the client cuts values, and returns its path."""
+    path = Path(bench.directory, "aging-text")
+    path.write_bytes(compressible_text())
+    return str(path)
+
+
+def indexed(bench: Bench) -> None:
+    """The drifting load on Tarn alone, with indexed documents in place of strings."""
+    maxmemory, client, options = prepare(bench)
+    with ExitStack() as stack:
+        server = store_start(bench.tarn, SERVER_CORES, extra=options + server_options(bench, bench.tarn))
+        cache = Cache(stack, "Tarn", server, [*client, "documents", write_text(bench)])
+        server.ask(*INDEX.split())
+        for turn in range(QUICK_TURNS if bench.quick else TURNS):
+            for _ in range(TURN_SLICES):
+                cache.write_slice(maxmemory)
+            server.process.send_signal(signal.SIGCONT)
+            documents, size = (info_number(server, "search", f"search_{name}")
+                               for name in ("total_num_docs_in_indexes", "used_memory_indexes"))
+            print(f"turnover {turn + 1} with an index: peak {cache.resident[-1]:.3f}, {documents} documents, "
+                  f"index {size / maxmemory:.2f} of maxmemory, {cache.refused} OOM errors so far", flush=True)
+        judged(bench, "with an index: peak resident memory, less 32 MiB, of maxmemory", max(cache.resident), RESIDENT_TARGET)
+
+
 def turnover(bench: Bench) -> None:
     """Runs the same load on all servers, and compares them."""
-    maxmemory = (bench.options.maxmemory or (QUICK_MEMORY_MIB if bench.quick else MEMORY_MIB)) * MIB
-    client = [bench.compile("aging_load", "program", "replies"), str(maxmemory)]
-    options = ("--bind", "127.0.0.1", "--maxmemory", str(maxmemory), "--maxmemory-policy", "allkeys-lfu")
-    text_file = []
-    if bench.options.value_compression:
-        text_file = [os.path.join(bench.directory, "aging-text")]
-        Path(text_file[0]).write_bytes(compressible_text())
+    maxmemory, client, options = prepare(bench)
+    text_file = [write_text(bench)] if bench.options.value_compression else []
     with ExitStack() as stack:
         def start(name: str, binary: str, extra: tuple[str, ...] = (), load: str = "drifting") -> Cache:
             server = store_start(binary, SERVER_CORES, extra=options + extra + server_options(bench, binary))
@@ -214,6 +243,8 @@ def run(bench: Bench) -> None:
     """All rows, or those of --rows."""
     if bench.wants_row("turnover"):
         turnover(bench)
+    if bench.wants_row("indexed"):
+        indexed(bench)
     if bench.wants_row("steps"):
         steps(bench)
     if bench.wants_row("overhead"):

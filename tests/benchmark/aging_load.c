@@ -1,4 +1,4 @@
-/* The client of `utils/benchmark aging`: aging_load SOCKET_FD PID TURN_BYTES drifting|steady [FILE]
+/* The client of `utils/benchmark aging`: aging_load SOCKET_FD PID TURN_BYTES LOAD [FILE]
  *
  * For each line of input, it writes one of the TURN_SLICES parts of a turn, which is TURN_BYTES of
  * new keys. It then prints the requests and OOM errors so far, and the slice's peak anonymous
@@ -7,6 +7,9 @@
  * A key's size, type and TTL depend on a phase. In a drifting load the phase advances with time. In
  * a steady load the phase is drawn at random, so both loads send the same mix of requests. Some
  * keys are popular: they are read for several turns, and keep their slabs in use.
+ *
+ * LOAD is drifting, steady or documents. The last one drifts, and writes hashes for a search index
+ * in place of strings.
  *
  * Values are cut from FILE at random offsets. Without it, they repeat the alphabet.
  */
@@ -30,6 +33,8 @@ enum {
     SIZE_MIN_BYTES = 200,
     SIZE_DOUBLINGS = 6,
     ELEMENTS = 4,
+    DIMENSIONS = 64, /* as in aging.py */
+    GROUPS = 10000,
     PIPELINE = 16,
     POPULAR_ONE_IN = 12,
     TURN_BYTES_PER_POPULAR_KEY = 8192,
@@ -56,6 +61,7 @@ struct key {
 struct load {
     FILE *output;
     int statm_fd;
+    bool writes_documents;
     uint32_t key_count;
     struct key *popular;
     size_t popular_count;
@@ -106,6 +112,28 @@ static size_t draw(size_t count) {
     return (size_t)(drand48() * (double)count);
 }
 
+/* Writes a value of this size as a bulk string. */
+static void write_value(struct load *load, size_t size_bytes, const char *value) {
+    fprintf(load->output, "$%zu\r\n", size_bytes);
+    fwrite(value, 1, size_bytes, load->output);
+    fputs("\r\n", load->output);
+}
+
+/* Queues the command that creates a hash with a text of size_bytes, a tag, a number and a vector. */
+static void write_document(struct load *load, struct key key, size_t size_bytes) {
+    float vector[DIMENSIONS];
+    for (size_t i = 0; i < DIMENSIONS; i++) {
+        vector[i] = (float)(drand48() - 0.5);
+    }
+    begin(load, "HSET", key, 8);
+    fprintf(load->output, "$5\r\ngroup\r\n$5\r\n%05zu\r\n$6\r\nnumber\r\n$10\r\n%010" PRIu32 "\r\n",
+            draw(GROUPS), key.number);
+    fputs("$6\r\nvector\r\n", load->output);
+    write_value(load, sizeof(vector), (const char *)vector);
+    fputs("$4\r\ntext\r\n", load->output);
+    write_value(load, size_bytes, load->text.bytes + draw(load->text.size_bytes - size_bytes));
+}
+
 /* Queues the command that creates a key, with size_bytes in all its elements together. */
 static void write_key(struct load *load, struct key key, size_t size_bytes) {
     const int count = key.type == STRING ? 1 : ELEMENTS;
@@ -116,12 +144,10 @@ static void write_key(struct load *load, struct key key, size_t size_bytes) {
         if (has_names) {
             fprintf(load->output, "$1\r\n%d\r\n", i);
         }
-        fprintf(load->output, "$%zu\r\n", size_bytes / (size_t)count);
         const char *value = load->text.bytes == NULL
                                 ? load->value + i
                                 : load->text.bytes + draw(load->text.size_bytes - size_bytes);
-        fwrite(value, 1, size_bytes / (size_t)count, load->output);
-        fputs("\r\n", load->output);
+        write_value(load, size_bytes / (size_t)count, value);
     }
 }
 
@@ -131,8 +157,13 @@ static size_t visit(struct load *load, double phase) {
     const double mean = (SIZE_MIN_BYTES << (int)height) * (1 + height - (int)height);
     const size_t size_bytes = (size_t)(mean * (0.6 + 0.8 * drand48()));
     const int collection = HASH + (int)(phase * 3 * (TYPES - HASH)) % (TYPES - HASH);
-    const struct key key = {++load->key_count, draw(3) == 0 ? (enum type)collection : STRING};
-    write_key(load, key, size_bytes);
+    struct key key = {++load->key_count, draw(3) == 0 ? (enum type)collection : STRING};
+    if (key.type == STRING && load->writes_documents) {
+        key.type = HASH;
+        write_document(load, key, size_bytes);
+    } else {
+        write_key(load, key, size_bytes);
+    }
     if (drand48() < phase) {
         begin(load, "EXPIRE", key, 1);
         fprintf(load->output, "$2\r\n%zu\r\n", 10 + draw(90));
@@ -164,7 +195,7 @@ static void slice_run(struct load *load, unsigned slice, size_t slice_bytes, boo
 
 int main(int count, char **arguments) {
     if (count != 5 && count != 6) {
-        program_fail("usage: aging_load SOCKET_FD PID TURN_BYTES drifting|steady [FILE]");
+        program_fail("usage: aging_load SOCKET_FD PID TURN_BYTES LOAD [FILE]");
     }
     signal(SIGPIPE, SIG_IGN);
     const size_t turn_bytes = strtoull(arguments[3], NULL, 10);
@@ -180,6 +211,10 @@ int main(int count, char **arguments) {
     if (count == 6) {
         load->text = program_map(arguments[5]);
     }
+    load->writes_documents = strcmp(arguments[4], "documents") == 0;
+    if (load->writes_documents && count != 6) {
+        program_fail("documents need a FILE");
+    }
     load->replies.accepts_oom = true;
     load->popular_max = turn_bytes / TURN_BYTES_PER_POPULAR_KEY + 1;
     load->popular = program_allocate(load->popular_max * sizeof(struct key));
@@ -188,7 +223,7 @@ int main(int count, char **arguments) {
     }
     for (unsigned slice = 0; getchar() == '\n'; slice++) {
         load->peak_bytes = 0;
-        slice_run(load, slice, turn_bytes / TURN_SLICES, strcmp(arguments[4], "drifting") == 0);
+        slice_run(load, slice, turn_bytes / TURN_SLICES, strcmp(arguments[4], "steady") != 0);
         printf("%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", load->requests, load->replies.oom_errors,
                load->peak_bytes);
         fflush(stdout);

@@ -52,6 +52,10 @@ ROWS = (Row("sets", "50 pipelines of 2,000 SETs", clients.SETS),
         Row("large-sets", "20 clients SET 1 MiB", clients.LARGE_SETS, 1),
         Row("large-sets-no", "The same, appendonly no", clients.LARGE_SETS, 0.5, "no"),
         Row("large-sets-yes", "The same, appendonly yes", clients.LARGE_SETS, 0.5, "yes"))
+# The peers have no search, so these rows must reach NOISE_MS.
+SEARCH_ROWS = (Row("search-vectors", "8 clients scan 100,000 vectors", clients.VECTOR_SEARCHES),
+               Row("search-text", "8 clients rank by 200 words", clients.TEXT_SEARCHES),
+               Row("search-groups", "8 clients group 100,000 documents", clients.AGGREGATIONS))
 
 
 class Service(NamedTuple):
@@ -116,7 +120,8 @@ def limit_memory(bench: Bench, binary: str, service: Service) -> None:
     wait_until(lambda: counted_bytes() < limit * 1.01, "the data to fit in maxmemory")
 
 
-def start_service(stack: ExitStack, bench: Bench, binary: str, setup: str, appendonly: str = "") -> Service:
+def start_service(stack: ExitStack, bench: Bench, binary: str, setup: str, appendonly: str = "", *,
+                  has_documents: bool = False) -> Service:
     """Starts and fills the servers of a setup, which is the prefix of its rows."""
     if setup == "cluster-":
         service = start_cluster(stack, binary)
@@ -126,6 +131,8 @@ def start_service(stack: ExitStack, bench: Bench, binary: str, setup: str, appen
         server = start(stack, binary, ALL_CORES if setup else SERVER_CORES, options)
         service = Service(server, server.port, [server])
     clients.fill(bench, service.primary)
+    if has_documents:
+        clients.fill_documents(service.primary)
     wait_until(lambda: not is_saving(service.primary), "a snapshot")
     if bench.options.value_compression:
         limit_memory(bench, binary, service)
@@ -173,11 +180,11 @@ def compare(bench: Bench, services: dict[str, Service], setup: str, row: Row) ->
     for name, median in medians.items():
         tick = f"{measure_tick(bench, services[name], row):.2f}" if name == TARN else ""
         spread = " ".join(f"{result['p99_ms']:.1f}" for result in rounds[name])
-        print(f"{setup + row.name:<20}{name:<16}{median['p50_ms']:>8.2f}{median['p99_ms']:>8.2f}"
+        print(f"{setup + row.name:<24}{name:<16}{median['p50_ms']:>8.2f}{median['p99_ms']:>8.2f}"
               f"{median['max_ms']:>8.1f}{tick:>9}{median['greedy']:>11.1f}   {spread}", flush=True)
     compression_print(bench, services[TARN].primary)
     if not setup:
-        peer_ms = medians[bench.peers[0].name.capitalize()]["p99_ms"]
+        peer_ms = 0 if row in SEARCH_ROWS else medians[bench.peers[0].name.capitalize()]["p99_ms"]
         judged(bench, f"  {row.name}: p99 in ms", medians[TARN]["p99_ms"], max(NOISE_MS, row.target * peer_ms))
     if BEFORE in medians:
         name = f"  {setup}{row.name}: greedy throughput, of --before"
@@ -198,6 +205,15 @@ def table(bench: Bench, setup: str) -> dict[str, dict[str, float]]:
                         for name, binary in binaries.items() if rows}
             results |= {row.title: compare(bench, services, setup, row) for row in rows}
     return results
+
+
+def search_table(bench: Bench, setup: str) -> None:
+    """Runs the wanted search rows of a setup, on Tarn alone."""
+    if rows := [row for row in SEARCH_ROWS if bench.wants_row(setup + row.name)]:
+        with ExitStack() as stack:
+            service = start_service(stack, bench, bench.tarn, setup, has_documents=True)
+            for row in rows:
+                compare(bench, {TARN: service}, setup, row)
 
 
 def chart(results: dict[str, dict[str, float]]) -> str:
@@ -257,13 +273,13 @@ def background(bench: Bench, name: str, job: Callable[[Bench, Server], None]) ->
         time_ticks(server)
         with running(bench, MODEST, server.port, 1) as result:
             job(bench, server)
-        print(f"{name:<20}{TARN:<16}{result['p50_ms']:>8.2f}{result['p99_ms']:>8.2f}{result['max_ms']:>8.1f}"
+        print(f"{name:<24}{TARN:<16}{result['p50_ms']:>8.2f}{result['p99_ms']:>8.2f}{result['max_ms']:>8.1f}"
               f"{longest_tick_ms(server):>9.2f}", flush=True)
 
 
 def run(bench: Bench) -> None:
     """All rows, or those of --rows."""
-    print(f"\n{'neighbors':<36}{'p50 ms':>8}{'p99 ms':>8}{'max ms':>8}{'tick ms':>9}{'greedy/s':>11}   p99 by round")
+    print(f"\n{'neighbors':<40}{'p50 ms':>8}{'p99 ms':>8}{'max ms':>8}{'tick ms':>9}{'greedy/s':>11}   p99 by round")
     if results := table(bench, ""):
         image = Path(bench.options.output, "neighbors.svg")
         image.parent.mkdir(parents=True, exist_ok=True)
@@ -271,6 +287,8 @@ def run(bench: Bench) -> None:
         print(f"chart: {image}")
     table(bench, "workers-")
     table(bench, "cluster-")
+    for setup in "", "workers-", "cluster-":
+        search_table(bench, setup)
     for name, job in ("snapshot", snapshot), ("full-sync", full_sync), ("expiry", expiry), ("eviction", eviction):
         if bench.wants_row(name):
             background(bench, name, job)

@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import random
+import struct
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -18,6 +19,7 @@ from peers import Bench
 from server import Server
 
 KEYS, FIELDS, ELEMENTS, LARGE_KEYS = 1_000_000, 500_000, 1000, 20
+DOCUMENTS, DIMENSIONS, DOCUMENT_WORDS, VOCABULARY, GROUPS = 100_000, 256, 30, 10_000, 1000
 MIB = 1 << 20
 COMPRESSIBLE_BYTES = 256
 CLIENT_CORE = max(os.sched_getaffinity(0))
@@ -58,6 +60,24 @@ def field_request(number: int) -> list[bytes]:
     return write if number % 5 == 0 else modest_request(number)
 
 
+def vector() -> bytes:
+    return struct.pack(f"<{DIMENSIONS}f", *(byte - 127.5 for byte in random.randbytes(DIMENSIONS)))
+
+
+def vector_search(_number: int) -> list[bytes]:
+    return [b"FT.SEARCH", b"documents", b"*=>[KNN 10 @vector $near]", b"PARAMS", b"2", b"near", vector(), b"DIALECT", b"2"]
+
+
+def text_search(number: int) -> list[bytes]:
+    """Ranks most documents, by a hundred words and a prefix of another hundred."""
+    words = b"|".join(b"w%04d" % word for word in random.sample(range(VOCABULARY), 100))
+    return [b"FT.SEARCH", b"documents", b"%b|w%02d*" % (words, number), b"WITHSCORES", b"DIALECT", b"2"]
+
+
+def aggregation(_number: int) -> list[bytes]:
+    return b"FT.AGGREGATE documents * GROUPBY 1 @group REDUCE AVG 1 @number AS mean SORTBY 2 @mean DESC MAX 10".split()
+
+
 MODEST = Client("modest", modest_request, rate=1000, distinct=20_000)
 MODEST_FIELDS = MODEST._replace(name="fields", request=field_request)
 SETS = Client("sets", small_set, 50, 2000, distinct=150)
@@ -69,6 +89,9 @@ HGETALL = Client("hgetall", lambda _: [b"HGETALL", b"hash"], rate=2)
 LARGE_GETS = Client("large-gets", lambda number: [b"GET", b"big:%012d" % number], 20, distinct=LARGE_KEYS)
 LARGE_SETS = Client("large-sets", lambda number: [b"SET", b"big:%012d" % number, random.randbytes(MIB)], 20,
                     distinct=LARGE_KEYS)
+VECTOR_SEARCHES = Client("vectors", vector_search, 8, 4, distinct=8)
+TEXT_SEARCHES = Client("text", text_search, 8, 4, distinct=8)
+AGGREGATIONS = Client("aggregations", aggregation, 8)
 
 
 def collections() -> Iterator[Command]:
@@ -91,6 +114,22 @@ def fill(bench: Bench, server: Server) -> None:
     server.ask("SCRIPT", "LOAD", SCRIPT)
 
 
+def request_bytes(words: list[bytes]) -> bytes:
+    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
+
+
+def fill_documents(server: Server) -> None:
+    """Creates the index of the searches, and its documents."""
+    server.ask(*f"FT.CREATE documents PREFIX 1 document: SCHEMA text TEXT group TAG number NUMERIC vector VECTOR FLAT 6 "
+               f"TYPE FLOAT32 DIM {DIMENSIONS} DISTANCE_METRIC COSINE".split())
+    words = [b"w%04d" % word for word in range(VOCABULARY)]
+    send_encoded(server, (request_bytes([b"HSET", b"document:%d" % number, b"group", b"g%d" % (number % GROUPS),
+                                         b"text", b" ".join(random.choices(words, k=DOCUMENT_WORDS)),
+                                         b"number", b"%d" % number, b"vector", vector()]) for number in range(DOCUMENTS)))
+    if f"search_total_num_docs_in_indexes:{DOCUMENTS}\r" not in server.ask("INFO", "search"):
+        raise RuntimeError("the documents are not indexed")
+
+
 def pipelines_file(bench: Bench, client: Client) -> Path:
     """The client's requests, in the format of neighbors_load.c."""
     path = Path(bench.directory, f"neighbors-{client.name}")
@@ -99,8 +138,7 @@ def pipelines_file(bench: Bench, client: Client) -> Path:
             for first in range(0, client.distinct * client.pipeline, client.pipeline):
                 requests = map(client.request, range(first, first + client.pipeline))
                 pipeline = b"".join(
-                    b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
-                    for words in (map(compressible, requests) if bench.options.value_compression else requests))
+                    map(request_bytes, map(compressible, requests) if bench.options.value_compression else requests))
                 file.write(b"%d\n%b" % (len(pipeline), pipeline))
     return path
 
