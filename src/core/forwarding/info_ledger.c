@@ -4,7 +4,7 @@
 #include "base/numbers.h"
 
 const char *const info_section_names[INFO_SECTIONS] = {
-    "clients", "memory", "stats", "errorstats", "commandstats", "latencystats"};
+    "clients", "memory", "search", "stats", "errorstats", "commandstats", "latencystats"};
 
 struct info_record {
     struct buffer id;
@@ -190,7 +190,8 @@ static void add_share(struct info_ledger *ledger, const struct info_report *repo
         return;
     }
     for (int section = 0; section < INFO_SECTIONS; section++) {
-        if (own[section].bytes != NULL && (section != INFO_MEMORY || report->serves_slots)) {
+        const bool describes_data = section == INFO_MEMORY || section == INFO_SEARCH;
+        if (own[section].bytes != NULL && (!describes_data || report->serves_slots)) {
             info_sums_add(sums,
                           record == NULL ? own[section] : buffer_span(&record->sections[section]),
                           NULL);

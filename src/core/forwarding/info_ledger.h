@@ -25,6 +25,7 @@
 enum info_section {
     INFO_CLIENTS,
     INFO_MEMORY,
+    INFO_SEARCH,
     INFO_STATS,
     INFO_ERRORS,
     INFO_COMMANDS, /* this section and the next one are not among the default ones */
@@ -38,7 +39,7 @@ struct info_report {
     struct span id;
     struct span text;  /* its reply to INFO, or empty */
     bool is_own;       /* it is the entry node, which always replies */
-    bool serves_slots; /* it is a primary with slots, so its memory counts */
+    bool serves_slots; /* it is a primary with slots, so its memory and indexes count */
     bool has_failed;
 };
 

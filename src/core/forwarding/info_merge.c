@@ -27,6 +27,7 @@ static const struct ratio {
 static const char *const maxima[] = {"client_recent_max_*",
                                      "used_memory_peak_time",
                                      "number_of_*",
+                                     "search_number_of_indexes",
                                      "tarn_maxmemory_percent",
                                      "tarn_compression_enabled",
                                      "expired_stale_perc",

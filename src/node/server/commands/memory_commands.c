@@ -129,7 +129,10 @@ static void stats_command(struct session *session) {
     reply_difference(reply, "rss-overhead.bytes", figures.resident, allocator->resident);
     reply_ratio(reply, "fragmentation", memory_figures_ratio(figures.resident, figures.used));
     reply_difference(reply, "fragmentation.bytes", figures.resident, figures.used);
-    reply_map_at(reply, mark, 33 + databases);
+    if (figures.indexes != 0) {
+        reply_number(reply, "search.indexes", figures.indexes);
+    }
+    reply_map_at(reply, mark, 33 + databases + (figures.indexes != 0));
 }
 
 /* ---- DOCTOR ---- */

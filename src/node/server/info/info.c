@@ -4,6 +4,7 @@
  */
 #include "node/server/info/info.h"
 
+#include "core/store/index_catalog.h"
 #include "node/cluster/face_answers.h"
 #include "node/forwarding/info_history.h"
 #include "node/replication/replication_info.h"
@@ -48,6 +49,7 @@ static const struct section sections[] = {
     {"cpu", "CPU", info_cpu, NULL, 0, DEFAULT | SURVEYED},
     {"hotkeys", "Hotkeys", info_hot_keys, NULL, 0, DEFAULT},
     {"modules", "Modules", info_modules, NULL, 0, DEFAULT},
+    {"search", "Search", NULL, info_search, 0, DEFAULT | SURVEYED},
     {"commandstats", "Commandstats", NULL, info_command_stats, TALLY_COMMANDS, 0},
     {"errorstats", "Errorstats", NULL, info_error_stats, TALLY_ERRORS, DEFAULT},
     {"latencystats", "Latencystats", NULL, info_latency_stats, TALLY_COMMANDS, 0},
@@ -62,9 +64,13 @@ static const struct section sections[] = {
 
 #define SECTIONS_COUNT (sizeof(sections) / sizeof(sections[0]))
 
-/* A server that never had cold-size-max shows the section "cold" only on request. */
+/* A server that never had cold-size-max shows the section "cold" only on request. So does a server
+ * without indexes for "search", except in a survey. */
 static bool has_use(const struct section *section, const struct server *server,
                     enum section_use use) {
+    if (section->append_tallied == info_search && use == DEFAULT) {
+        return atomic_load(&keyspace_catalog(server->node.keyspace)->digest) != 0;
+    }
     return (section->uses & use) != 0 &&
            (section->append != info_cold || node_cold(&server->node) != NULL);
 }

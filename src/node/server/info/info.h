@@ -55,6 +55,8 @@ void info_labels(struct buffer *info, struct server *server);
 void info_hot_keys(struct buffer *info, struct server *server);
 /* A line for each hot key. It has the key's name if the session's user may read that key. */
 void info_append_hot_keys(struct buffer *info, const struct session *session);
+/* info_search.c */
+void info_search(struct buffer *info, struct server *server, const struct tally *tally);
 /* info_persistence.c */
 void info_persistence(struct buffer *info, struct server *server, const struct tally *tally);
 /* info_lines.c: one line per command, error, cause of waits, worker, database. */

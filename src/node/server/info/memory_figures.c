@@ -44,6 +44,7 @@ void memory_figures_of(struct server *server, const struct tally *tally,
         .output_max = tally->output_max,
         .scripts = tally->scripts,
         .tables = tally->sums.table_bytes,
+        .indexes = tally->sums.search.bytes,
         .keys = tally->sums.keys,
     };
     /* The free space of the heaps' slabs is fragmentation, although the slabs are allocated. */

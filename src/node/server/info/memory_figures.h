@@ -28,6 +28,7 @@ struct memory_figures {
     uint64_t tables;   /* buckets and headers of all databases */
     uint64_t overhead; /* startup, clients, replication, scripts and tables */
     uint64_t dataset;  /* used without overhead */
+    uint64_t indexes;  /* search indexes, which belong to the dataset */
     uint64_t keys;
     double dataset_share; /* of used without startup, in percent */
 };

@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "core/store/eviction.h"
 #include "core/store/hidden_slots.h"
+#include "core/store/index_catalog.h"
 #include "core/store/spread_keys.h"
 #include "node/cluster/cluster.h"
 #include "node/config/parts.h"
@@ -140,6 +141,8 @@ static void add_store(struct tally *tally, const struct store *store) {
     sums->compaction.key_hits += statistics->compaction.key_hits;
     sums->compaction.key_misses += statistics->compaction.key_misses;
     sums->compaction.time_ms += statistics->compaction.time_ms;
+    sums->indexes += store->slot_first == 0 ? store->catalog->count : 0;
+    search_indexes_count(store, &sums->search);
     sums->lazyfreed += statistics->lazyfreed_objects;
     sums->lazyfree_pending += store->graveyard_count;
     sums->shaped_hashes += store->shapes.hashes;

@@ -10,6 +10,7 @@
 #ifndef TARN_SERVER_TALLY_H
 #define TARN_SERVER_TALLY_H
 
+#include "core/search/index/search_index.h"
 #include "core/store/compression/compression.h"
 #include "node/forwarding/forward_tally.h"
 #include "node/scripts/scripts.h"
@@ -84,6 +85,8 @@ struct tally_sums {
     struct compressed_sums compressed;
     struct compression_statistics compression;
     uint64_t dictionaries;
+    uint64_t indexes; /* definitions; counted with the store of slot 0 */
+    struct index_statistics search;
 };
 
 struct tally_database {

@@ -349,6 +349,18 @@ const struct metric metric_table[] = {
     {GAUGE("redis_total_system_memory_bytes", "Total memory of the machine."),
      .field = "total_system_memory"},
 
+    {SECTION("Search")},
+    {GAUGE("redis_search_number_of_indexes", "Search indexes."),
+     .field = "search_number_of_indexes"},
+    {GAUGE("redis_search_used_memory_indexes_bytes", "Memory of all search indexes."),
+     .field = "search_used_memory_indexes", PANEL("Memory of search indexes", "bytes")},
+    {GAUGE("tarn_search_documents", "Indexed documents."),
+     .field = "search_total_num_docs_in_indexes"},
+    {GAUGE("tarn_search_unindexed_documents", "Documents with a value that cannot be indexed."),
+     .field = "search_errors_indexing_failures"},
+    {GAUGE("tarn_search_keys_to_scan", "Keys that indexes must still scan."),
+     .field = "tarn_search_keys_to_scan"},
+
     {SECTION("Value compression")},
     {GAUGE("tarn_compression_enabled", "1 if value-compression is on."),
      .field = "tarn_compression_enabled"},
