@@ -49,6 +49,7 @@ struct batches {
     bool sets_strings;
     bool skips_unsupported;
     struct skipped skipped;
+    struct source_indexes indexes;
     struct rdb_check *check; /* NULL without --check */
     int64_t now_ms;
     uint64_t keys_count;
@@ -283,6 +284,7 @@ static enum rdb_read_status read_file(struct batches *batches, FILE *file, const
         .key = take_key,
         .functions = take_library,
         .skipped = batches->skips_unsupported ? &batches->skipped : NULL,
+        .indexes = &batches->indexes,
     };
     struct rdb_reader *reader = rdb_reader_new(path, &observer, &batches->report);
     char *bytes = memory_alloc(READ_BYTES);
@@ -316,6 +318,7 @@ static int convert(struct batches *batches, const char *path) {
     if (batches->only_counts) {
         printf("%" PRIu64 "\n", batches->keys_count);
         skipped_print(&batches->skipped, stderr);
+        source_indexes_print(&batches->indexes, stderr);
         if (batches->check != NULL) {
             rdb_check_print(batches->check);
         }

@@ -72,6 +72,7 @@ static void print_import(const struct import_result *result) {
     if ((result->left_out & LEFT_OUT_MODULE_RECORDS) != 0) {
         puts(left_out_text(LEFT_OUT_MODULE_RECORDS));
     }
+    source_indexes_print(&result->indexes, stdout);
 }
 
 /* Converts a Redis file to a snapshot, and prints a summary. */

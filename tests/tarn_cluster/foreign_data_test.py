@@ -97,11 +97,11 @@ STREAM = b"".join([*(encode("RESTORE", b"new:" + key, 0, replicated(payload), "R
                      for key, payload in SELF_CONTAINED.items()),
                    encode("RPUSH", "list", 1, 2, 3), encode("LMOVEM", "list", "end", "LEFT", "RIGHT", "EXACTLY", 2, "BULK")])
 
-# Version 17, with a search index, an array and a set with expiring members.
-MIXED_FILE = (b"REDIS0017" + FILE[9:-9] + b"\xf7" + number(0x7EDFE29DD7B1D000) + b"\x02\x01\x05\x03idx\x00"
+# Version 17, with a dictionary of the search module, an array and a set with expiring members.
+MIXED_FILE = (b"REDIS0017" + FILE[9:-9] + b"\xf7" + number(0xB1C76DCA97B4D001) + b"\x02\x01\x05\x03idx\x00"
               + records({b"array\xff": b"\x1c\x01\x00\x00\x03\x01v", b"set": b"\x23" + bytes(8) + b"\x01\x01\x01m"})
               + FILE[-9:])
-MIXED_LIST = ('Skipped 1 unsupported module record: data of the module "ft_index0"', "key: sparse array",
+MIXED_LIST = ('Skipped 1 unsupported module record: data of the module "scdtype00"', "key: sparse array",
               r'"array\xff" in database 0', "key: set with member expiration")
 DRAGONFLY = {b"doc": b"\x1e" + rdb_string(b'{"a":1}'),
              b"old": b"\x1f\x02" + strings([b"f", b"v", b"%d" % (EXPIRY_MS // 1000 - 1675209600), b"g", b"w"]) + b"\xc0\xff",
@@ -189,14 +189,14 @@ class ForeignData(Tools):
             self.assertIn(line, text)
 
     def test_the_server_skips_unsupported_data_on_request(self) -> None:
-        stream = encode("FT.CREATE", "index") + STREAM
+        stream = encode("FT.SUGADD", "words") + STREAM
         self.save("appendonly.aof", MIXED_FILE + stream)
         started, replica = self.start("--dir", self.folder, "--import-skip-unsupported", "yes"), self.start()
         replica.ask("CONFIG", "SET", "import-skip-unsupported", "yes")
         with primary_of(replica, MIXED_FILE, stream):
             for node in started, replica:
                 self.check_hashes(node, has_stream=True)
-                wait_until("the command is listed", lambda node=node: "unsupported command: FT.CREATE" in server_log(node))
+                wait_until("the command is listed", lambda node=node: "unsupported command: FT.SUGADD" in server_log(node))
                 self.check_list(server_log(node))
 
     def test_a_replica_retries_when_skipping_is_enabled(self) -> None:
@@ -228,7 +228,7 @@ class ForeignData(Tools):
 
     def test_the_tools_skip_unsupported_data_on_request(self) -> None:
         path = self.save("mixed.rdb", MIXED_FILE)
-        self.assertRegex(self.snapshot_tool("import", path, "dump.snapshot", status=65), "ft_index0.*--skip-unsupported")
+        self.assertRegex(self.snapshot_tool("import", path, "dump.snapshot", status=65), "scdtype00.*--skip-unsupported")
         output = self.snapshot_tool("import", path, "dump.snapshot", "--skip-unsupported", "--databases", "2")
         self.check_list(output)
         self.assertIn("0 function libraries; skipped:", output)

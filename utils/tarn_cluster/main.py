@@ -203,7 +203,7 @@ def new_parser() -> Parser:
     restore.add_argument("--list-kept", action="store_true",
                          help="list all existing keys that were kept, instead of a sample")
     restore.add_argument("--skip-unsupported", action="store_true",
-                         help="skip and list data that Tarn does not support, such as search indexes and module keys")
+                         help="skip and list data that Tarn does not support, such as vector sets and module keys")
     restore.add_argument("--server", metavar="PROGRAM",
                          help="load the files through this tarn-server or redis-server binary (slower)")
     undo_options.add_history_options(verb("history", "list bulk changes and each shard's retention, or the changes to "

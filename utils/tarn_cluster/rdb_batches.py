@@ -92,7 +92,7 @@ def check_file(program: str, now_ms: int, file: Input, skips_unsupported: bool =
     if done.returncode:
         raise _failure(program, file, done.returncode, done.stderr)
     stream = io.BytesIO(done.stdout)
-    skipped = done.stderr.decode(errors="replace").splitlines() if skips_unsupported else []
+    skipped = done.stderr.decode(errors="replace").splitlines()
     content = Content(int(stream.readline()), int(stream.readline()), [], skipped)
     while line := stream.readline():
         key_bytes, payload_bytes = map(int, line.split())

@@ -34,6 +34,55 @@ enum handed_on handed_on_kind(const struct span *args, uint32_t args_count, unsi
     return HANDED_ON_WRITE;
 }
 
+/* ---- search indexes ---- */
+
+/* The commands of search modules, without "FT." or the "_FT." of RediSearch in a cluster. */
+static const struct {
+    const char *verb;
+    enum handed_on kind;
+    bool deletes_by_default; /* the documents */
+} index_rows[] = {
+    {"create", HANDED_ON_INDEX_CREATED, false},
+    {"_createifnx", HANDED_ON_INDEX_CREATED, false},
+    {"dropindex", HANDED_ON_INDEX_DROPPED, false},
+    {"_dropindexifx", HANDED_ON_INDEX_DROPPED, false},
+    {"drop", HANDED_ON_INDEX_DROPPED, true},
+    {"_dropifx", HANDED_ON_INDEX_DROPPED, true},
+    {"internal_update", HANDED_ON_INDEX_UNNAMED, false},
+    {"alter", HANDED_ON_LEFT_OUT, false},
+    {"_alterifnx", HANDED_ON_LEFT_OUT, false},
+    {"aliasadd", HANDED_ON_LEFT_OUT, false},
+    {"_aliasaddifnx", HANDED_ON_LEFT_OUT, false},
+    {"aliasdel", HANDED_ON_LEFT_OUT, false},
+    {"_aliasdelifx", HANDED_ON_LEFT_OUT, false},
+    {"aliasupdate", HANDED_ON_LEFT_OUT, false},
+    {"synupdate", HANDED_ON_LEFT_OUT, false},
+};
+
+enum handed_on handed_on_index_kind(const struct span *args, uint32_t args_count) {
+    struct span verb = args[0];
+    struct span module;
+    if (args_count < 2 || !span_take_until(&verb, '.', &module) ||
+        (!span_is(module, "ft") && !span_is(module, "_ft"))) {
+        return HANDED_ON_WRITE;
+    }
+    for (size_t i = 0; i < sizeof(index_rows) / sizeof(index_rows[0]); i++) {
+        if (!span_is(verb, index_rows[i].verb)) {
+            continue;
+        }
+        /* RediSearch 2.10 replicates a DEL for each document, and then _FORCEKEEPDOCS. */
+        const struct span last = args[args_count - 1];
+        const bool deletes = args_count == 2
+                                 ? index_rows[i].deletes_by_default
+                                 : !span_is(last, "_forcekeepdocs") && !span_is(last, "keepdocs");
+        return index_rows[i].kind == HANDED_ON_INDEX_DROPPED && deletes ? HANDED_ON_SKIPPED
+                                                                        : index_rows[i].kind;
+    }
+    return HANDED_ON_WRITE;
+}
+
+/* ---- unsupported commands ---- */
+
 bool handed_on_may_be_skipped(struct span name) {
     static const char *const names[] = {
         "vadd",   "vrem",   "vsetattr", "ardel", "ardelrange", "arinsert",     "armset",

@@ -6,6 +6,7 @@
  *   FUNCTION                    changes of libraries
  *   TRIMSLOTS, CLUSTER FLUSHSLOT   the keys of slots that a node of a cluster has given away
  *   CLUSTER SYNCSLOTS           how far slots have moved. The keys in them come by other commands
+ *   FT.CREATE, FT._CREATEIFNX, ... changes of search indexes
  *
  * A command that Tarn lacks may be skipped only if it concerns data that Tarn lacks too. Skipping
  * any other command, such as ZMOVE, would leave a wrong value in an imported key.
@@ -26,8 +27,11 @@ enum handed_on {
     HANDED_ON_SCRIPT,
     HANDED_ON_LIBRARY,
     HANDED_ON_TRIMMED_SLOTS,
-    HANDED_ON_LEFT_OUT, /* no data here depends on it */
-    HANDED_ON_SKIPPED,  /* unsupported; the importer decides on this, at the user's request */
+    HANDED_ON_INDEX_CREATED, /* the first argument is the name, as for the next kind */
+    HANDED_ON_INDEX_DROPPED,
+    HANDED_ON_INDEX_UNNAMED, /* Valkey's internal command that creates or drops an index */
+    HANDED_ON_LEFT_OUT,      /* no data here depends on it */
+    HANDED_ON_SKIPPED,       /* unsupported; the importer decides on this, at the user's request */
 };
 
 /* State of a newer server that Tarn leaves out of a copy, because no data is lost without it. A set
@@ -40,6 +44,10 @@ enum left_out {
 /* Tells how to treat a command from the log or stream of a redis-server. If the command is left
  * out, its bit of enum left_out is set in *left_out. */
 enum handed_on handed_on_kind(const struct span *args, uint32_t args_count, unsigned *left_out);
+
+/* Tells how to treat a command of a search module. SKIPPED: it may also delete keys. WRITE: the
+ * command does not define indexes. */
+enum handed_on handed_on_index_kind(const struct span *args, uint32_t args_count);
 
 /* Tells whether an unknown command of this name belongs to a module or type that Tarn lacks. */
 bool handed_on_may_be_skipped(struct span name);

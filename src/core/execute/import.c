@@ -42,6 +42,7 @@ static struct rdb_observer observer_of(struct import *import) {
         .functions = functions_seen,
         .empty_module_record = empty_module_record_seen,
         .skipped = import->importer.skipped,
+        .indexes = &import->importer.result.indexes,
     };
 }
 
@@ -89,6 +90,7 @@ enum import_status import_aof(const struct import_plan *plan, const char *name,
                                                             .room = plan->room,
                                                             .now_ms = plan->now_ms,
                                                             .keeps_expired = true,
+                                                            .creates_indexes = true,
                                                             .skipped = plan->skipped});
     const struct aof_source source = {
         .disk = plan->disk,

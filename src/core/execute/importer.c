@@ -29,6 +29,7 @@ void importer_init(struct importer *importer, const struct importer_plan *plan) 
         .room = plan->room,
         .now_ms = plan->now_ms,
         .keeps_expired = plan->keeps_expired,
+        .creates_indexes = plan->creates_indexes,
         .skipped = plan->skipped,
         .dialect = DIALECT_OLDER_REDIS,
         .reason = IMPORT_FAILED,
@@ -446,8 +447,8 @@ static void describe_imported(struct fixed_text *text, const void *subject) {
 
 /* Runs a command by the rules of the server that sent the command. So MOVE, COPY and SWAPDB work
  * in a cluster, too. */
-static bool run(struct importer *importer, const struct command *row,
-                const struct aof_command *command, struct buffer *report) {
+static void call_row(struct importer *importer, const struct command *row,
+                     const struct aof_command *command) {
     struct call call = {
         .environment = importer->environment,
         .command = row,
@@ -466,6 +467,12 @@ static bool run(struct importer *importer, const struct command *row,
     row->run(&call);
     crash_context_leave(&context);
     make_room(importer);
+}
+
+/* Runs a command, and returns false if its reply is a reason to refuse it. */
+static bool run(struct importer *importer, const struct command *row,
+                const struct aof_command *command, struct buffer *report) {
+    call_row(importer, row, command);
     return take_reply(importer, command, report);
 }
 
@@ -668,6 +675,15 @@ static bool look_up(struct importer *importer, const struct aof_command *command
     if (command->database >= importer->environment->keyspace->database_count) {
         return refuse_command(importer, command, "database index is out of range", report);
     }
+    *treatment =
+        (struct treatment){.kind = handed_on_index_kind(command->args, command->args_count)};
+    if (treatment->kind != HANDED_ON_WRITE) {
+        return treatment->kind != HANDED_ON_SKIPPED || importer->skipped != NULL ||
+               refuse_command(importer, command,
+                              "the command deletes the documents of a search index that was not "
+                              "imported" SKIP_ADVICE,
+                              report);
+    }
     const struct command_entry *container;
     const struct command_entry *entry =
         command_table_resolve(importer->commands, command->args, command->args_count, &container);
@@ -681,6 +697,40 @@ static bool look_up(struct importer *importer, const struct aof_command *command
     }
     return treatment->row == NULL || command_arity_fits(treatment->row, command->args_count) ||
            refuse_command(importer, command, "wrong number of arguments", report);
+}
+
+/* Runs FT.CREATE or FT.DROPINDEX, if the plan allows that. Returns whether it has succeeded. The
+ * internal variants of RediSearch never run, because aliases or more fields can follow them. */
+static bool run_on_index(struct importer *importer, const struct aof_command *command) {
+    const struct command_entry *container;
+    const struct command_entry *entry =
+        command_table_resolve(importer->commands, command->args, command->args_count, &container);
+    if (!importer->creates_indexes || entry == NULL ||
+        !command_arity_fits(entry->command, command->args_count)) {
+        return false;
+    }
+    call_row(importer, entry->command, command);
+    const bool is_done = begins_with(buffer_span(&importer->reply.buffer), "+");
+    importer->result.commands += is_done;
+    reply_clear(&importer->reply);
+    return is_done;
+}
+
+/* Carries out a change of a search index, or else keeps the list of missing indexes up to date. */
+static void change_index(struct importer *importer, enum handed_on kind,
+                         const struct aof_command *command) {
+    if (run_on_index(importer, command)) {
+        return;
+    }
+    struct source_indexes *list = &importer->result.indexes;
+    const struct source_index index = source_index_named(command->args[1]);
+    if (kind == HANDED_ON_INDEX_CREATED) {
+        source_indexes_add(list, &index);
+    } else if (kind == HANDED_ON_INDEX_DROPPED) {
+        source_indexes_remove(list, &index);
+    } else {
+        list->has_unnamed = true;
+    }
 }
 
 bool importer_knows(struct importer *importer, const struct aof_command *command,
@@ -700,6 +750,11 @@ bool importer_command(struct importer *importer, const struct aof_command *comma
         return true;
     case HANDED_ON_SKIPPED:
         skip_command(importer, command);
+        return true;
+    case HANDED_ON_INDEX_CREATED:
+    case HANDED_ON_INDEX_DROPPED:
+    case HANDED_ON_INDEX_UNNAMED:
+        change_index(importer, treatment.kind, command);
         return true;
     case HANDED_ON_LIBRARY:
         run_of_functions(importer, command);

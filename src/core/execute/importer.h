@@ -44,8 +44,9 @@ struct import_result {
     uint64_t commands;        /* run */
     uint64_t failed_commands; /* that answered an error */
     char failure[IMPORT_FAILURE_BYTES];
-    unsigned left_out;  /* enum left_out */
-    uint64_t libraries; /* of functions, taken */
+    unsigned left_out;             /* enum left_out */
+    uint64_t libraries;            /* of functions, taken */
+    struct source_indexes indexes; /* left out */
 };
 
 /* Runs EVAL, EVALSHA and SCRIPT. run is NULL where nobody can: then the first two are refused, and
@@ -66,8 +67,9 @@ struct importer {
     const struct command_table *commands;
     struct import_scripts scripts;
     struct import_room room;
-    int64_t now_ms;     /* times of commands count from there */
-    bool keeps_expired; /* keys that have expired are taken: commands that follow may need them */
+    int64_t now_ms;       /* times of commands count from there */
+    bool keeps_expired;   /* keys that have expired are taken: commands that follow may need them */
+    bool creates_indexes; /* FT.CREATE runs; otherwise its index is only listed */
     struct skipped *skipped; /* NULL: unsupported data is refused */
     enum dialect dialect;
     struct import_result result;
@@ -83,6 +85,7 @@ struct importer_plan {
     struct import_room room;
     int64_t now_ms;
     bool keeps_expired;
+    bool creates_indexes;
     struct skipped *skipped;
 };
 

@@ -8,6 +8,7 @@
 #include "core/snapshot/rdb_envelope.h"
 #include "core/snapshot/rdb_format.h"
 #include "core/snapshot/rdb_module.h"
+#include "core/snapshot/rdb_search.h"
 #include "core/store/payload/hash_template.h"
 #include "core/store/payload/module_form.h"
 
@@ -24,7 +25,8 @@ enum state {
     STATE_HEADER,
     STATE_ITEM,
     STATE_VALUE,
-    STATE_SKIP, /* passes over `extent`, without keeping its bytes */
+    STATE_SKIP,    /* passes over `extent`, without keeping its bytes */
+    STATE_INDEXES, /* passes over the record of RediSearch */
     STATE_TEMPLATE,
     STATE_CHECKSUM,
     STATE_END,
@@ -59,6 +61,7 @@ struct rdb_reader {
     struct buffer translated;   /* the last value, if it had a later form */
     struct buffer skipped_type; /* describes the value that is being skipped; otherwise empty */
     struct hash_templates templates;
+    struct rdb_search_scan search;
     struct rdb_key key;
     unsigned attributes; /* of the next key: a bit for each enum attribute */
     bool is_dragonfly;   /* an auxiliary field has said so */
@@ -508,7 +511,7 @@ static enum rdb_read_status read_value(struct rdb_reader *reader) {
     return RDB_READ_DONE;
 }
 
-/* Consumes as much of the skipped data as has arrived. A search index can be very large. */
+/* Consumes as much of the skipped data as has arrived. A vector index can be very large. */
 static enum rdb_read_status skip(struct rdb_reader *reader) {
     struct value_extent *extent = &reader->extent;
     const enum rdb_status status = value_extent_find(extent, unread(reader));
@@ -697,7 +700,54 @@ static enum rdb_status read_expiry_seconds(struct rdb_reader *reader, struct spa
     return status;
 }
 
-/* Skips the auxiliary record of a module, if it is empty or the observer allows that. */
+/* Passes over one item of RediSearch's record, and lists the indexes. */
+static enum rdb_read_status read_search_item(struct rdb_reader *reader) {
+    struct span left = unread(reader);
+    struct rdb_module_item item;
+    const enum rdb_status status = rdb_module_item_read(&left, &reader->scratches[0], &item);
+    if (status != RDB_DONE) {
+        return waits_or_failed(reader, status, "the rest of a search index");
+    }
+    if (reader->observer.indexes != NULL) {
+        rdb_search_scan_take(&reader->search, &item, reader->observer.indexes);
+    }
+    reader->state = item.kind == RDB_ITEM_END ? STATE_ITEM : STATE_INDEXES;
+    return consume_to(reader, left);
+}
+
+/* Tells which search module has written the record in `left`, if any. */
+static enum rdb_search_module search_module_of(struct span left) {
+    struct buffer name = BUFFER_EMPTY;
+    rdb_module_name_append(left, &name);
+    const enum rdb_search_module module = rdb_search_module_of(buffer_span(&name));
+    buffer_free(&name);
+    return module;
+}
+
+/* Begins to pass over a module's record, which has the layout of a module's value. */
+static enum rdb_read_status begin_module_skip(struct rdb_reader *reader) {
+    value_extent_begin(&reader->extent, RDB_TYPE_MODULE, reader->version);
+    reader->state = STATE_SKIP;
+    return consume(reader, 1);
+}
+
+/* Begins to pass over the record of a search module. Its head has arrived. */
+static enum rdb_read_status begin_search_record(struct rdb_reader *reader, struct span left) {
+    if (search_module_of(left) == RDB_SEARCH_VALKEY) {
+        if (reader->observer.indexes != NULL) {
+            reader->observer.indexes->has_unnamed = true;
+        }
+        return begin_module_skip(reader);
+    }
+    const enum rdb_status status = rdb_module_head_read(&left);
+    ASSERT(status == RDB_DONE);
+    reader->search = (struct rdb_search_scan){.has_count = false};
+    reader->state = STATE_INDEXES;
+    return consume_to(reader, left);
+}
+
+/* Skips the auxiliary record of a module, if it is empty, has search indexes, or the observer allows
+ * that. */
 static enum rdb_read_status read_module_record(struct rdb_reader *reader, struct span left) {
     struct span behind = left;
     bool is_empty = false;
@@ -710,6 +760,9 @@ static enum rdb_read_status read_module_record(struct rdb_reader *reader, struct
             reader->observer.empty_module_record(reader->observer.context);
         }
         return consume_to(reader, behind);
+    }
+    if (search_module_of(left) != RDB_SEARCH_NONE) {
+        return begin_search_record(reader, left);
     }
     if (reader->observer.skipped == NULL) {
         refuse(reader, "found data of the module \"");
@@ -724,10 +777,7 @@ static enum rdb_read_status read_module_record(struct rdb_reader *reader, struct
     skipped_add(reader->observer.skipped,
                 &(struct skip){.unit = SKIP_RECORD, .description = buffer_span(&module)});
     buffer_free(&module);
-    /* The record has the layout of a module's value. */
-    value_extent_begin(&reader->extent, RDB_TYPE_MODULE, reader->version);
-    reader->state = STATE_SKIP;
-    return consume(reader, 1);
+    return begin_module_skip(reader);
 }
 
 /* Begins to pass over the module metadata of the next key. In a file of Valkey, the opcode means
@@ -857,6 +907,8 @@ static enum rdb_read_status step(struct rdb_reader *reader) {
         return read_template(reader);
     case STATE_SKIP:
         return skip(reader);
+    case STATE_INDEXES:
+        return read_search_item(reader);
     case STATE_VALUE:
         return read_value(reader);
     default:

@@ -10,7 +10,8 @@
  *
  * The reader refuses later versions, and data that Tarn cannot hold: other types of values,
  * attributes of keys, and records of modules unless they are empty. If the observer has a list for
- * such data, the reader skips whatever has a known layout, and adds it to the list.
+ * such data, the reader skips whatever has a known layout, and adds it to the list. It always skips
+ * the search indexes of Redis and Valkey.
  *
  * Lifecycle: rdb_reader_new(), rdb_reader_feed() while it wants more, rdb_reader_end() if the bytes
  * end before, rdb_reader_free(). One thread at a time.
@@ -20,6 +21,7 @@
 
 #include "base/buffer.h"
 #include "core/snapshot/skipped.h"
+#include "core/snapshot/source_indexes.h"
 #include "core/store/payload/value_codec.h"
 
 #include <stdint.h>
@@ -55,7 +57,8 @@ struct rdb_observer {
     void (*sizes)(void *context, uint32_t database, uint64_t keys, uint64_t volatile_keys);
     void (*functions)(void *context, struct span code);
     void (*empty_module_record)(void *context);
-    struct skipped *skipped; /* NULL: unsupported data is refused */
+    struct skipped *skipped;        /* NULL: unsupported data is refused */
+    struct source_indexes *indexes; /* gets the search indexes of Redis and Valkey */
 };
 
 struct rdb_reader;

@@ -10,6 +10,7 @@
 #include "base/glob.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
+#define NOT_LOADED "Tarn cannot load modules. JSON, Bloom filters and search are built in"
 #define LDAP_MODULE "valkey_ldap"
 #define LDAP_REFUSAL "Tarn does not support LDAP authentication. Give the users passwords instead"
 
@@ -88,9 +89,9 @@ bool loading_module(struct loading *loading, const struct span *arguments, size_
         buffer_append_string(reason, LDAP_REFUSAL);
         return false;
     }
-    loading_note(
-        loading, "The module", span_of_string(module),
-        "is not loaded: Tarn cannot load modules. JSON, Bloom filters and search are built in");
+    loading_note(loading, "The module", span_of_string(module),
+                 count > 1 ? "is not loaded, and its arguments are ignored: " NOT_LOADED
+                           : "is not loaded: " NOT_LOADED);
     return true;
 }
 

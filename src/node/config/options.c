@@ -869,7 +869,7 @@ static const struct option rows[] = {
         .type = OPTION_BOOL,
         .offset = offsetof(struct server_options, import_skip_unsupported),
         .default_text = "no",
-        .help = "Skips data that Tarn does not support, such as search indexes, vector sets and "
+        .help = "Skips data that Tarn does not support, such as vector sets and "
                 "module keys, when the server imports an RDB or AOF file or replicates from Redis. "
                 "The server log lists the skipped data. With no, such data stops the import. "
                 "A change applies to the next connection to the primary.",

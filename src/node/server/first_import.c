@@ -283,7 +283,7 @@ int first_import_end(struct first_import *import, struct import_result *result, 
                     import->report.bytes);
     }
     *result = import->result;
-    *has_skipped = import->skipped.count > 0;
+    *has_skipped = import->skipped.count > 0 || !source_indexes_are_empty(&result->indexes);
     enum import_status status = import->status;
     if (is_done && result->failed_commands > 0) {
         log_warning("Not imported: %llu commands that returned an error. The first is %s",
@@ -292,6 +292,7 @@ int first_import_end(struct first_import *import, struct import_result *result, 
     importer_log_left_out(result->left_out);
     if (is_done) {
         skipped_log(&import->skipped, 0);
+        source_indexes_log(&result->indexes);
         log_notice("Imported Redis data from %s: %llu keys, %llu commands, %llu expired keys "
                    "skipped, %.3f seconds",
                    import->name, (unsigned long long)result->keys,

@@ -133,6 +133,7 @@ static void import_end(struct redis_primary *redis) {
     }
     importer_log_left_out(result->left_out & ~redis->left_out);
     redis->left_out |= result->left_out;
+    source_indexes_log(&result->indexes);
     imported_scripts_end(&redis->scripts);
     importer_free(&redis->importer);
     if (node_state(redis->node)->log != NULL) {
@@ -343,6 +344,7 @@ static bool target_file_end(void *context, struct buffer *report) {
         .functions = functions_seen,
         .empty_module_record = empty_module_record_seen,
         .skipped = skipped_of(redis),
+        .indexes = &redis->importer.result.indexes,
     };
     skipped_clear(&redis->skipped);
     redis->logged_count = 0;

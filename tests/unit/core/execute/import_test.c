@@ -445,7 +445,7 @@ static enum import_status import_lines(struct fixture *fixture, struct span prea
 
 START_TEST(import_skips_commands_of_unsupported_types_only_on_request) {
     static const struct span lines[] = {
-        SPAN_LITERAL("FT.CREATE index\nSET a 1\n"), SPAN_LITERAL("VADD v\nSET a 1\n"),
+        SPAN_LITERAL("FT.SUGADD words\nSET a 1\n"), SPAN_LITERAL("VADD v\nSET a 1\n"),
         SPAN_LITERAL("PHSET p\nSET a 1\n"), SPAN_LITERAL("RESTORE b 0 " ARRAY_DUMP "\nSET a 1\n")};
     for (size_t i = 0; i < UNIT_COUNT(lines); i++) {
         struct fixture fixture;

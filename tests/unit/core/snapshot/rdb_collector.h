@@ -16,6 +16,7 @@ struct rdb_collector {
     struct buffer payload;         /* of the last key */
     struct store_fixture *fixture; /* keys of database 0 go there, or NULL */
     struct skipped *skipped;       /* or NULL */
+    struct source_indexes indexes;
     size_t keys;
     size_t keys_max; /* then the collector stops; 0: never */
 };
@@ -72,6 +73,7 @@ static inline struct rdb_observer rdb_collector_observer(struct rdb_collector *c
         .sizes = rdb_collector_sizes,
         .functions = rdb_collector_functions,
         .skipped = collector->skipped,
+        .indexes = &collector->indexes,
     };
 }
 
