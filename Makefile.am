@@ -221,6 +221,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/rdb_batches.py utils/tarn_cluster/restore_by_batches.py \
 	utils/tarn_cluster/restore_by_server.py utils/tarn_cluster/source_types.py \
 	utils/tarn_cluster/skipping.py \
+	utils/tarn_cluster/index_copy.py utils/tarn_cluster/index_info.py \
 	utils/tarn_cluster/labels.py utils/tarn_cluster/risk_notes.py \
 	utils/tarn_cluster/revocation.py utils/tarn_cluster/sentinel_move.py \
 	utils/tarn_cluster/screen.py utils/tarn_cluster/server_move.py utils/tarn_cluster/tls.py \

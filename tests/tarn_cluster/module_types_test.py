@@ -149,13 +149,6 @@ class ModuleTypes(Tools):
             self.assertIn("CONFIG REWRITE", config.read_text("utf-8"))
             self.assertNotIn("import-skip-unsupported", config.read_text("utf-8"))
 
-    def test_a_move_names_search_indexes(self) -> None:
-        source = mock.Mock()
-        source.text.return_value = "module:name=search,ver=80400\r\n"
-        source.ask_each.side_effect = lambda commands: [[b"products"] if commands[0][0] == "FT._LIST" else []]
-        with self.assertRaisesRegex(NodeError, "the search index products$"):
-            check_types(source, self.start())
-
     def test_a_replica_of_redis_gets_no_search_index(self) -> None:
         node = self.start("--repl-diskless-sync-delay", "0")
         node.ask("FT.CREATE", "first", *SCHEMA)

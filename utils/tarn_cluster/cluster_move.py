@@ -28,7 +28,8 @@ from .copier import Copier, TryAgain
 from .effort import size_text, time_text
 from .fence import OPTIONS, Stage
 from .fence_override import close_target, store_fence
-from .link import NodeError
+from .index_copy import IndexCopy
+from .link import Link, NodeError
 from .node import Node, count_text
 from .server import can_follow, program_of
 from .server_move import END_SIGNALS, PAUSES_MAX, TELL_SECONDS
@@ -68,6 +69,11 @@ def _uninterrupted() -> Iterator[None]:
         raise KeyboardInterrupt
 
 
+def _primary_links(side: Side) -> List[Link]:
+    """Returns the links to the primaries. A target may get its slots only later."""
+    return [side.link(node) for node in side.primaries or [shard[0] for shard in side.cluster.shards]]
+
+
 class ClusterMove:
     """One run: check(), plan_text(), run()."""
 
@@ -77,6 +83,7 @@ class ClusterMove:
         self.choices = choices
         self.say = say
         self.skipping = Skipping()
+        self.indexes = IndexCopy(_primary_links(self.source)[0], _primary_links(self.target), say)
         self._comparison = Comparison(self.source, self.target, copier.catch_up, choices.sample, self.skipping)
         self._is_committed = Stage.MOVED in self.source.stages
 
@@ -91,6 +98,7 @@ class ClusterMove:
             is_unused = self.target.stages == {Stage.OPEN} and not any(node.keys for node in self.target.nodes)
             if is_unused or not self.target.stages <= {Stage.READY, Stage.OPEN}:
                 raise NodeError(f"The {self.source.title} has already been migrated to another {self.target.noun}")
+            self.indexes.read(may_skip=True)
             return
         if not self.source.primaries:
             raise NodeError(f"The {self.source.title} serves no slots")
@@ -101,12 +109,14 @@ class ClusterMove:
         self.copier.check()
         check_libraries(self.source, self.target)
         self.skipping.check(self.source, self.target)
+        self.indexes.read(self.skipping.is_wanted)
 
     def plan_text(self) -> str:
         """What the run will do."""
         if self._is_committed:
-            return (f"The {self.source.title} has already been migrated. This run copies NOTHING. It only "
-                    f"completes the switchover: the old {self.source.noun} {self._end_text()}.")
+            return "\n".join([f"The {self.source.title} has already been migrated. This run copies NOTHING. It only "
+                              f"completes the switchover: the old {self.source.noun} {self._end_text()}.",
+                              *self.indexes.plan_lines()])
         old, new = (("" if side.cluster.is_single else "the cluster of ")
                     + f"{program_of(side.nodes[0].info)} at {side.address}" for side in (self.source, self.target))
         keys, doomed = (sum(node.keys for node in side.primaries) for side in (self.source, self.target))
@@ -119,7 +129,8 @@ class ClusterMove:
             *([] if is_whole else [f"Verification counts all keys and compares {sample:,} per shard: see --sample."]),
             f"Writes are paused for at most {self.choices.pause_ms} ms during the switchover.",
             f"Then the old {self.source.noun} {self._end_text()}."])
-        text = "\n".join([text, *settings_lines(self.source, self.target), *self.skipping.plan_lines()])
+        text = "\n".join([text, *settings_lines(self.source, self.target), *self.skipping.plan_lines(),
+                          *self.indexes.plan_lines()])
         return text + (f"\n{self._deletion_text(doomed)}" if doomed else "")
 
     def _deletion_text(self, keys: int) -> str:
@@ -137,6 +148,7 @@ class ClusterMove:
         try:
             if self._is_committed:
                 self._commit()
+                self.indexes.create()
                 self._retire()
             else:
                 self._copy()
@@ -180,6 +192,7 @@ class ClusterMove:
     def _switch(self) -> None:
         """Steps 2 to 6, with several attempts."""
         for left in reversed(range(PAUSES_MAX)):
+            self.indexes.read(self.skipping.is_wanted)
             self._approach()
             with _uninterrupted():
                 try:
@@ -226,6 +239,7 @@ class ClusterMove:
         self._commit()
         self.say(f"Writes were paused for {(time.monotonic() - began) * 1000:.0f} ms.")
         self.say(self._comparison.result_text())
+        self.indexes.create()
 
     @contextlib.contextmanager
     def _closed_source(self) -> Iterator[None]:

@@ -15,6 +15,7 @@ from rich.console import Console
 
 from .cluster import READERS, Cluster
 from .effort import size_text
+from .index_info import read_indexes
 from .key_file import key_text
 from .labels import Names
 from .link import Access, NodeError, Refusal
@@ -27,7 +28,8 @@ LARGEST_KEYS_SHOWN = 10
 NOTABLE_SHARE = 0.01
 SAVABLE_BYTES_MIN = 1 << 20     # dictionaries would use up a smaller saving
 LOW_HIT_RATIO = 0.2
-WORD_COLUMNS = ("type", "TTL", "node", "pattern", "key")
+MIB = 1 << 20
+WORD_COLUMNS = ("type", "TTL", "node", "pattern", "key", "index")
 
 
 @dataclass
@@ -79,12 +81,13 @@ def _sum(groups: Iterable[Group]) -> Group:
 
 
 @dataclass
-class Report:
+class Report:  # pylint: disable=too-many-instance-attributes
     """The merged replies."""
 
     groups: Dict[Tuple[int, str], Group] = field(default_factory=dict)
     other: Group = field(default_factory=Group)
     largest: List[Dict[str, Any]] = field(default_factory=list)
+    indexes: List[Dict[str, Any]] = field(default_factory=list)
     problems: List[str] = field(default_factory=list)
     names: Names = Names()
     is_exact: bool = True
@@ -157,6 +160,25 @@ def read_savable_bytes(cluster: Cluster, node: Node) -> Optional[int]:
     return None
 
 
+def _add_indexes(report: Report, cluster: Cluster) -> None:
+    """Adds the search indexes, the largest first. One node answers FT.INFO for all shards."""
+    node = next((node for node in cluster.nodes.values() if node.slots and not node.problem), None)
+    if node is None:
+        return
+    try:
+        with closing(cluster.link(node, ANSWER_SECONDS_MAX)) as link:
+            for database, name, reply in read_indexes(link):
+                if isinstance(reply, Refusal):
+                    raise NodeError(f"{node.address} rejected FT.INFO: {reply}")
+                info = named_fields(reply)
+                report.indexes.append({"db": database, "index": key_text(name), "documents": int(info["num_docs"]),
+                                       "bytes": round(float(info["total_index_memory_sz_mb"]) * MIB),
+                                       "vector_bytes": round(float(info["vector_index_sz_mb"]) * MIB)})
+    except NodeError as error:
+        report.problems.append(f"{str(error).rstrip('.')}. Search indexes are missing from this report.")
+    report.indexes.sort(key=lambda index: -index["bytes"])
+
+
 def read_report(cluster: Cluster) -> Report:
     """Asks all nodes at once. If a primary does not reply, its keys are counted on a replica."""
     with ThreadPoolExecutor(READERS) as readers:
@@ -174,6 +196,7 @@ def read_report(cluster: Cluster) -> Report:
                 report.add(node, reply, node is counted)
     if not report.seconds:
         raise NodeError("\n".join(map(str, replies.values())))
+    _add_indexes(report, cluster)
     return report
 
 
@@ -215,6 +238,16 @@ def _key_row(key: Dict[str, Any], names: Names) -> Dict[str, str]:
             "key": key["key"] + "..." * key["truncated"] if key["key"] else "(not permitted)"}
 
 
+def _index_lines(indexes: Sequence[Dict[str, Any]], top: int) -> List[str]:
+    """Shows the `top` largest search indexes."""
+    if not indexes:
+        return []
+    rows = [{"memory": size_text(index["bytes"]), "vectors": size_text(index["vector_bytes"]),
+             "documents": f"{index['documents']:,}", "db": str(index["db"]), "index": index["index"]} for index in indexes[:top]]
+    return ["", f"Search indexes use another {size_text(sum(index['bytes'] for index in indexes))}:", *_table(rows, ())[1:],
+            *([f"Use --top {len(indexes)} to show all indexes."] if len(indexes) > top else [])]
+
+
 def report_lines(report: Report, top: int, is_single: bool) -> List[str]:
     """Shows the `top` largest patterns, and all others with a notable share of the requests, misses or disk space."""
     total, shown, rest = report.total, [], _sum([report.other])
@@ -247,6 +280,7 @@ def report_lines(report: Report, top: int, is_single: bool) -> List[str]:
                if group.misses_per_second > NOTABLE_SHARE * total.requests_per_second and (group.hit_ratio or 0) < LOW_HIT_RATIO]
     if useless:
         lines += ["", *useless]
+    lines += _index_lines(report.indexes, top)
     if report.largest:
         lines += ["", "Largest keys:", *_table([_key_row(key, report.names) for key in report.largest[:LARGEST_KEYS_SHOWN]],
                                                hidden)[1:]]
@@ -260,7 +294,8 @@ def show_memory(args: argparse.Namespace, console: Console, access: Access) -> i
     if args.json:
         print(json.dumps({"exact": report.is_exact, "seconds": report.seconds, "total": report.total.as_json(),
                           "patterns": [group.as_json() for group in report.patterns], "other": report.other.as_json(),
-                          "largest": report.largest, "problems": report.problems}, indent=2), flush=True)
+                          "largest": report.largest, "indexes": report.indexes, "problems": report.problems},
+                         indent=2), flush=True)
     else:
         console.print("\n".join(report_lines(report, args.top, cluster.is_single)), soft_wrap=True)
     return 1 if report.problems else 0

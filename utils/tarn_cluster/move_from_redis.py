@@ -15,6 +15,7 @@ from .comparison import SAMPLE_KEYS
 from .endpoint import (FORMS_TEXT, Endpoint, Login, login_of, parse_endpoint, parse_endpoint_loosely,
                        parse_url_or_path)
 from .follow_copier import FollowCopier
+from .index_copy import IndexCopy
 from .key_copier import KeyCopier
 from .link import Address, Link, LoadingError, NodeError, require_tcp
 from .main_port import tcp_address
@@ -62,7 +63,9 @@ def new_parser() -> Parser:
     parser.add_argument("--sample", type=checked(_sample), default=SAMPLE_KEYS, metavar="KEYS",
                         help=f"number of keys to verify per shard, or 'all' (default: {SAMPLE_KEYS})")
     parser.add_argument("--skip-unsupported", action="store_true",
-                        help="skip and list data that Tarn does not support, such as search indexes and module keys")
+                        help="skip and list data that Tarn does not support, such as module keys and some search indexes")
+    parser.add_argument("--indexes-only", action="store_true",
+                        help="copy only the definitions of search indexes, for example after importing a file")
     for option, name in (("--user", "the redis-server"), ("--tarn-user", "Tarn"), ("--sentinel-user", "the Sentinel")):
         parser.add_argument(option, default="", metavar="NAME", help=f"authenticate to {name} as this ACL user")
     parser.add_version()
@@ -181,6 +184,28 @@ def _new_shard_move(args: argparse.Namespace, redis: Server, shard: ShardSide,
     return ShardMove(Parties(single, shard, sentinels), args.back, choices, _say)
 
 
+def copy_indexes(args: argparse.Namespace) -> int:
+    """Carries out --indexes-only, which needs neither replication nor administrative commands."""
+    try:
+        first = _first_endpoint(args)
+        redis_login, tarn_login = login_of([first], args.user), login_of([args.tarn], args.tarn_user)
+        redis_encryption, tarn_encryption = _encryptions(args, [first])
+    except ValueError as error:
+        new_parser().error(str(error))
+    tarn = _server(args.tarn.address, tarn_login, tarn_encryption, "TARN_AUTH")
+    redis = _server(first.address, redis_login, redis_encryption, "REDISCLI_AUTH")
+    _check_programs(redis, tarn)
+    source, target = (tarn, redis) if args.back else (redis, tarn)
+    indexes = IndexCopy(source.link, [target.link], _say)
+    indexes.read(args.skip_unsupported)
+    lines = indexes.plan_lines()
+    print("\n".join(lines) or f"{source.address} has no search indexes.")
+    if lines and agreed(args):
+        indexes.create()
+        indexes.check_created()
+    return 0
+
+
 def new_move(args: argparse.Namespace) -> Union[ServerMove, ClusterMove]:
     """Connects to the servers, and chooses the kind of migration. With --sentinel, the Sentinel names the redis-server."""
     try:
@@ -231,6 +256,7 @@ def move(args: argparse.Namespace) -> int:
     if agreed(args):
         with work.skipping.enabled():
             work.run()
+        work.indexes.check_created("The switchover is complete, and all keys were migrated. However, ")
     return 0
 
 
@@ -243,7 +269,9 @@ def main(words: Optional[Sequence[str]] = None) -> int:
         new_parser().error("--redis requires --sentinel")
     if args.back and args.skip_unsupported:
         new_parser().error("--skip-unsupported cannot be combined with --back")
+    if args.indexes_only and (args.sentinel is not None or args.end):
+        new_parser().error("--indexes-only cannot be combined with --sentinel or --end")
     for number in END_SIGNALS:
         # A closed terminal is to undo what has begun, as Ctrl-C does.
         signal.signal(number, signal.default_int_handler)
-    return run("move-from-redis", lambda: move(args))
+    return run("move-from-redis", lambda: copy_indexes(args) if args.indexes_only else move(args))

@@ -15,6 +15,7 @@ from .cluster_fit import OverMemory, check_libraries, check_memory, is_same_cach
 from .comparison import SAMPLE_KEYS, Comparison
 from .copier import TryAgain
 from .effort import size_text, time_text
+from .index_copy import IndexCopy
 from .link import LOCAL_HOST, Address, NodeError
 from .node import count_text
 from .server import (POLL_SECONDS, REPLAY_OPTIONS, Server, can_follow, check_same_options, is_local, keys_of, program_of,
@@ -52,6 +53,7 @@ class ServerMove:
         self.ends_source = ends_source
         self.say = say
         self.skipping = Skipping()
+        self.indexes = IndexCopy(source.link, [target.link], say)
         self._sample = sample
         self._rejected_before = 0       # replicated commands that failed on the target before this run
         self._eviction_text = ""
@@ -89,6 +91,7 @@ class ServerMove:
         if "tarn_version" in source and not can_follow(target):
             raise NodeError(f"{self.target.address} is too old: migrating from Tarn requires redis-server 7.0 or later")
         self.skipping.check(*self._sides)
+        self.indexes.read(self.skipping.is_wanted)
         check_libraries(*self._sides)
 
     def _check_watchers(self) -> None:
@@ -109,7 +112,7 @@ class ServerMove:
                 f"Then {self.source.address} {self._end_of(source)}.")
         if not self.ends_source and self._can_follow(source):
             text = "\n".join([text, *stored_password_lines(self.source.address, self.target.address, self.target.access)])
-        text = "\n".join([text, *settings_lines(*self._sides), *self.skipping.plan_lines()])
+        text = "\n".join([text, *settings_lines(*self._sides), *self.skipping.plan_lines(), *self.indexes.plan_lines()])
         if keys_of(target):
             text += f"\n{count_text(keys_of(target), 'key')} on {self.target.address} will be DELETED."
         return text + self._orphans_text(source)
@@ -249,6 +252,7 @@ class ServerMove:
             if problem:
                 self.say(f"  {problem}. Writes have resumed, and the switchover will be retried.")
                 time.sleep(CATCH_UP_SECONDS)
+            self.indexes.read(self.skipping.is_wanted)
             began = time.monotonic()
             self.source.link.ask("CLIENT", "PAUSE", int(PAUSE_SECONDS * 1000), "WRITE")
             try:
@@ -285,6 +289,7 @@ class ServerMove:
                            f"{self.source.address}") from None
         self.say(f"Writes were paused for {(time.monotonic() - began) * 1000:.0f} ms.")
         self.say(self._comparison.result_text() + self._eviction_text)
+        self.indexes.create()
         if not self.target.address.port:
             return self.target.address
         # A replica tells its port of the kind that its own link has.

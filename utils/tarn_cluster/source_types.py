@@ -38,11 +38,11 @@ class Unsupported(NamedTuple):
     """Data of the source that the target cannot hold."""
 
     types: Set[bytes]           # as TYPE names them
-    lines: List[str]            # one for each type and each search index
+    lines: List[str]            # one for each type
 
 
 def find_unsupported(source: Link, target: Link) -> Unsupported:
-    """Finds search indexes, and the types of the source's keys that the target lacks.
+    """Finds the types of the source's keys that the target lacks.
 
     Finds nothing for a user who may not ask. The copy then stops at the first such key."""
     found = Unsupported(set(), [])
@@ -51,15 +51,9 @@ def find_unsupported(source: Link, target: Link) -> Unsupported:
         return found
     if {b"MBbloom--", b"bloomfltr"} <= offered and b"bloomfltr" in taken:
         taken.add(b"MBbloom--")     # TYPE of Tarn has one name for both kinds of filters
-    other_modules = _modules_of(source) - _modules_of(target) - KNOWN_MODULES
-    if "search" in _modules_of(source):
-        # Tarn's search reads none of the module's data, and has no key types of its own.
-        if "search" in other_modules or _is_tarn(target):
-            found.lines.extend(_indexes_of(source))
-        if _is_tarn(source):
-            other_modules.discard("search")
-        elif _is_tarn(target):
-            other_modules.add("search")
+    other_modules = _modules_of(source) - _modules_of(target) - KNOWN_MODULES - {"search"}
+    if "search" in _modules_of(source) and not _is_tarn(source):
+        other_modules.add("search")     # Unlike Tarn's search, the module has key types of its own.
     if other_modules or not offered <= taken:
         with suppress(RefusedError):
             lines = _keys_beyond(source, taken)
@@ -94,12 +88,6 @@ def _modules_of(link: Link) -> Set[str]:
     """The names of a server's modules. INFO is asked, because MODULE LIST is often forbidden."""
     return {line.partition("=")[2].partition(",")[0] for line in link.text("INFO", "modules").splitlines()
             if line.startswith("module:name=")}
-
-
-def _indexes_of(link: Link) -> List[str]:
-    """A line for each search index."""
-    names = link.ask_each([("FT._LIST",)])[0]
-    return [] if isinstance(names, Refusal) else [f"the search index {printable(name)}" for name in sorted(names)]
 
 
 def _keys_beyond(source: Link, taken: Set[bytes]) -> Dict[bytes, str]:
