@@ -383,6 +383,18 @@ START_TEST(query_has_words_phrases_tags_and_ranges) {
 }
 END_TEST
 
+START_TEST(query_has_no_stems_if_it_is_verbatim) {
+    struct index_definition *definition = define(SCHEMA);
+    struct buffer error = BUFFER_EMPTY;
+    struct query *query = parse(
+        (struct query_source){.text = span_of_string("cats"), .dialect = 2, .is_verbatim = true},
+        definition, &error);
+    ck_assert(query->nodes[0].op == QUERY_WORD && query->nodes[0].stem.length == 0);
+    query_free(query);
+    index_definition_release(definition);
+}
+END_TEST
+
 /* RediSearch rejects these, or reads them as another query. */
 START_TEST(query_means_what_it_says_where_redisearch_does_not) {
     static const struct example examples[] = {
@@ -390,6 +402,7 @@ START_TEST(query_means_what_it_says_where_redisearch_does_not) {
         {"@g:{x.y|c++}", "g:{x.y} g:{c++} OR2"},
         {"@g:{x} | @g:{y}", "g:{x} g:{y} OR2"},
         {"@t:x | @u:y", "t:x u:y OR2"},
+        {"x's y's", "x s y s AND4"},
         {"x -info", "x info NOT1 AND2"},
     };
     check_in_all_dialects(examples, UNIT_COUNT(examples));
@@ -512,6 +525,7 @@ int main(void) {
         analyzer_stems_short_words_only_in_queries,
         query_operators_reach_as_far_as_the_dialect_says,
         query_has_words_phrases_tags_and_ranges,
+        query_has_no_stems_if_it_is_verbatim,
         query_means_what_it_says_where_redisearch_does_not,
         query_takes_parameters_and_quoted_strings_as_data,
         query_has_one_vector_clause_above_its_filter,
