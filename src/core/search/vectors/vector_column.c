@@ -17,11 +17,12 @@ struct vector_column *vector_column_new(struct heap *heap, const struct vector_f
                                         bool keeps_floats) {
     ASSERT(format->dimensions >= 1 && format->dimensions <= INDEX_DIMENSIONS_MAX);
     struct vector_column *column = heap_alloc(heap, sizeof(*column));
-    *column = (struct vector_column){.format = *format,
-                                     .keeps_floats = keeps_floats,
-                                     .sketch_bytes = vector_sketch_bytes(format),
-                                     .code_bytes = vector_code_bytes(format),
-                                     .bytes = heap_class_bytes(sizeof(*column))};
+    *column = (struct vector_column){
+        .format = *format,
+        .item_bytes = {[ROW_CODES] = vector_code_bytes(format),
+                       [ROW_SKETCHES] = vector_sketch_bytes(format),
+                       [ROW_FLOATS] = keeps_floats ? format->dimensions * sizeof(float) : 0},
+        .bytes = heap_class_bytes(sizeof(*column))};
     return column;
 }
 
@@ -37,47 +38,36 @@ size_t vector_column_bytes(const struct vector_column *column) {
 
 /* ---- rows ---- */
 
-static size_t row_bytes(const struct vector_column *column, size_t count) {
-    return sizeof(struct vector_row) + count * (column->sketch_bytes + column->code_bytes);
+static size_t part_bytes(const struct vector_column *column, enum row_part part, size_t count) {
+    return sizeof(struct row_items) + count * column->item_bytes[part];
 }
 
-static size_t floats_bytes(const struct vector_column *column, size_t count) {
-    return count * column->format.dimensions * sizeof(float);
-}
-
-static struct vector_row *row_new(struct vector_column *column, struct heap *heap,
-                                  const float *vectors, size_t count) {
-    struct vector_row *row = allocate(column, heap, row_bytes(column, count));
-    *row = (struct vector_row){.count = count};
-    column->rows_count++;
-    column->vectors_count += count;
-    if (column->keeps_floats) {
-        row->floats = allocate(column, heap, floats_bytes(column, count));
-        memcpy(row->floats, vectors, floats_bytes(column, count));
+/* Returns NULL if the column lacks the part, or if there are no vectors. */
+static struct row_items *part_new(struct vector_column *column, struct heap *heap,
+                                  enum row_part part, const float *vectors, size_t count) {
+    if (count == 0 || column->item_bytes[part] == 0) {
+        return NULL;
     }
+    struct row_items *items = allocate(column, heap, part_bytes(column, part, count));
+    items->count = count;
     for (size_t i = 0; i < count; i++) {
         const float *vector = vectors + i * column->format.dimensions;
-        vector_code_write(vector_row_code(column, row, i), &column->format, vector);
-        if (column->sketch_bytes != 0) {
-            vector_sketch_write(vector_row_sketch(column, row, i), &column->format, vector);
+        void *item = vector_row_item(column, items, part, i);
+        if (part == ROW_CODES) {
+            vector_code_write(item, &column->format, vector);
+        } else if (part == ROW_SKETCHES) {
+            vector_sketch_write(item, &column->format, vector);
+        } else {
+            memcpy(item, vector, column->item_bytes[part]);
         }
     }
-    return row;
-}
-
-static void row_free(struct vector_column *column, struct heap *heap, struct vector_row *row) {
-    column->rows_count--;
-    column->vectors_count -= row->count;
-    if (row->floats != NULL) {
-        release(column, heap, row->floats, floats_bytes(column, row->count));
-    }
-    release(column, heap, row, row_bytes(column, row->count));
+    return items;
 }
 
 const float *vector_column_floats(const struct vector_column *column, uint32_t row, size_t *count) {
-    const struct vector_row *found = vector_row_find(column, row);
-    *count = found == NULL ? 0 : found->count;
-    return found == NULL ? NULL : found->floats;
+    struct row_items *floats = vector_row_part(column, row, ROW_FLOATS);
+    *count = floats == NULL ? 0 : floats->count;
+    return floats == NULL ? NULL : vector_row_item(column, floats, ROW_FLOATS, 0);
 }
 
 /* ---- pages ---- */
@@ -128,17 +118,22 @@ static void free_page(struct vector_column *column, struct heap *heap, size_t in
 
 void vector_column_put(struct vector_column *column, struct heap *heap, uint32_t row,
                        const float *vectors, size_t count) {
-    struct vector_row *old = vector_row_find(column, row);
-    if (old == NULL && count == 0) {
+    const struct row_items *old = vector_row_part(column, row, ROW_CODES);
+    const size_t old_count = old == NULL ? 0 : old->count;
+    if (old_count == 0 && count == 0) {
         return;
     }
     struct vector_page *page = open_page(column, heap, row / VECTOR_PAGE_ROWS);
-    if (old != NULL) {
-        row_free(column, heap, old);
-        page->count--;
+    for (enum row_part part = 0; part < ROW_PARTS; part++) {
+        struct row_items **items = &page->parts[part][row % VECTOR_PAGE_ROWS];
+        if (*items != NULL) {
+            release(column, heap, *items, part_bytes(column, part, old_count));
+        }
+        *items = part_new(column, heap, part, vectors, count);
     }
-    page->rows[row % VECTOR_PAGE_ROWS] = count == 0 ? NULL : row_new(column, heap, vectors, count);
-    page->count += count != 0;
+    page->count = page->count + (count != 0) - (old_count != 0);
+    column->rows_count = column->rows_count + (count != 0) - (old_count != 0);
+    column->vectors_count = column->vectors_count + count - old_count;
     if (page->count == 0) {
         free_page(column, heap, row / VECTOR_PAGE_ROWS);
     }
@@ -148,15 +143,13 @@ void vector_column_put(struct vector_column *column, struct heap *heap, uint32_t
 
 static struct vector_page *relocate_page(const struct vector_column *column,
                                          struct vector_page *page, struct relocation *relocation) {
-    for (size_t i = 0; i < VECTOR_PAGE_ROWS; i++) {
-        struct vector_row *row = page->rows[i];
-        if (row == NULL) {
-            continue;
+    for (enum row_part part = 0; part < ROW_PARTS; part++) {
+        for (size_t i = 0; i < VECTOR_PAGE_ROWS; i++) {
+            struct row_items **items = &page->parts[part][i];
+            if (*items != NULL) {
+                *items = relocate(relocation, *items, part_bytes(column, part, (*items)->count));
+            }
         }
-        if (row->floats != NULL) {
-            row->floats = relocate(relocation, row->floats, floats_bytes(column, row->count));
-        }
-        page->rows[i] = relocate(relocation, row, row_bytes(column, row->count));
     }
     return relocate(relocation, page, sizeof(*page));
 }

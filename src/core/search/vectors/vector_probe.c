@@ -19,10 +19,11 @@ struct vector_probe {
     float vector[];
 };
 
+/* Rows, and the part of each that the next stage reads. */
 struct batch {
     size_t count;
     uint32_t numbers[BATCH_ROWS];
-    struct vector_row *rows[BATCH_ROWS];
+    struct row_items *parts[BATCH_ROWS];
 };
 
 struct vector_probe *vector_probe_new(const struct vector_format *format, const float *vector,
@@ -49,9 +50,10 @@ void vector_probe_free(struct vector_probe *probe) {
 }
 
 uint32_t vector_probe_work(const struct vector_probe *probe, const struct vector_column *column) {
+    const size_t code_bytes = column->item_bytes[ROW_CODES];
     /* Sketches usually reject all but a few rows. */
     const size_t bytes =
-        probe->has_sketch ? column->sketch_bytes + column->code_bytes / 4 : column->code_bytes;
+        probe->has_sketch ? column->item_bytes[ROW_SKETCHES] + code_bytes / 4 : code_bytes;
     const size_t vectors = column->rows_count == 0 ? 1 : column->vectors_count / column->rows_count;
     return (uint32_t)(vectors * (1 + bytes / BYTES_PER_WORK));
 }
@@ -73,7 +75,7 @@ float vector_probe_distance(const struct vector_probe *probe, const float *vecto
 static inline void prefetch_rows(const struct batch *batch, size_t *fetched, size_t end,
                                  size_t bytes) {
     for (; *fetched < end && *fetched < batch->count; ++*fetched) {
-        const char *row = (const char *)batch->rows[*fetched];
+        const char *row = (const char *)batch->parts[*fetched];
         for (size_t offset = 0; offset < bytes; offset += CACHE_LINE_BYTES) {
             __builtin_prefetch(row + offset);
         }
@@ -81,29 +83,59 @@ static inline void prefetch_rows(const struct batch *batch, size_t *fetched, siz
     }
 }
 
-static size_t prefetched_bytes(size_t parts_bytes) {
-    const size_t bytes = sizeof(struct vector_row) + parts_bytes;
+static size_t prefetched_bytes(size_t item_bytes) {
+    const size_t bytes = sizeof(struct row_items) + item_bytes;
     return bytes < PREFETCH_BYTES ? bytes : PREFETCH_BYTES;
 }
 
-/* Removes the rows whose sketches are all rejected. */
+/* Prefetches the addresses of the rows' parts, so that gather() does not wait for each page in
+ * turn. If the rows are dense, one in every cache line is enough. */
+static inline __attribute__((always_inline)) void prefetch_pages(const struct vector_column *column,
+                                                                 enum row_part part,
+                                                                 const uint32_t *rows,
+                                                                 size_t rows_count) {
+    for (size_t i = 0; i < rows_count; i += CACHE_LINE_BYTES / sizeof(void *) - 1) {
+        const struct vector_page *page = vector_row_page(column, rows[i]);
+        if (page != NULL) {
+            __builtin_prefetch(&page->parts[part][rows[i] % VECTOR_PAGE_ROWS]);
+        }
+    }
+}
+
+/* Fills the batch with those of at most BATCH_ROWS rows that have the part. `rows` may be the
+ * batch's own numbers. */
+static void gather(struct batch *batch, const struct vector_column *column, enum row_part part,
+                   const uint32_t *rows, size_t rows_count) {
+    size_t count = 0;
+    for (size_t i = 0; i < rows_count; i++) {
+        struct row_items *items = vector_row_part(column, rows[i], part);
+        if (items != NULL) {
+            batch->parts[count] = items;
+            batch->numbers[count++] = rows[i];
+        }
+    }
+    batch->count = count;
+}
+
+/* Leaves only the numbers of the rows with a sketch that is not rejected. */
 static void filter_by_sketches(const struct vector_probe *probe, const struct vector_column *column,
                                struct batch *batch) {
-    const size_t bytes = prefetched_bytes(column->sketch_bytes);
+    const size_t bytes = prefetched_bytes(column->item_bytes[ROW_SKETCHES]);
     const size_t ahead = 1 + PREFETCH_BYTES / bytes;
     size_t fetched = 0;
     size_t kept = 0;
     for (size_t i = 0; i < batch->count; i++) {
         prefetch_rows(batch, &fetched, i + ahead, bytes);
-        struct vector_row *row = batch->rows[i];
+        struct row_items *row = batch->parts[i];
         bool is_rejected = true;
         for (size_t j = 0; j < row->count; j++) {
             is_rejected &= sketch_query_rejects(&probe->sketch, probe->kernels,
-                                                vector_row_sketch(column, row, j));
+                                                vector_row_item(column, row, ROW_SKETCHES, j));
         }
-        batch->rows[kept] = row;
-        batch->numbers[kept] = batch->numbers[i];
-        kept += !is_rejected;
+        /* A branch is faster than a store whose address waits for the previous row. */
+        if (!is_rejected) {
+            batch->numbers[kept++] = batch->numbers[i];
+        }
     }
     batch->count = kept;
 }
@@ -111,18 +143,18 @@ static void filter_by_sketches(const struct vector_probe *probe, const struct ve
 static size_t scan_codes(const struct vector_probe *probe, const struct vector_column *column,
                          const struct batch *batch, float distance_max,
                          struct vector_candidate *candidates) {
-    const size_t bytes = prefetched_bytes(column->sketch_bytes + column->code_bytes);
+    const size_t bytes = prefetched_bytes(column->item_bytes[ROW_CODES]);
     const size_t ahead = 1 + PREFETCH_BYTES / bytes;
     size_t fetched = 0;
     size_t count = 0;
     for (size_t i = 0; i < batch->count; i++) {
         prefetch_rows(batch, &fetched, i + ahead, bytes);
-        struct vector_row *row = batch->rows[i];
+        struct row_items *row = batch->parts[i];
         struct vector_candidate candidate = {
             .row = batch->numbers[i], .low = INFINITY, .high = INFINITY};
         for (size_t j = 0; j < row->count; j++) {
-            const struct distance_bounds bounds =
-                code_query_bounds(&probe->code, probe->kernels, vector_row_code(column, row, j));
+            const struct distance_bounds bounds = code_query_bounds(
+                &probe->code, probe->kernels, vector_row_item(column, row, ROW_CODES, j));
             candidate.low = bounds.low < candidate.low ? bounds.low : candidate.low;
             candidate.high = bounds.high < candidate.high ? bounds.high : candidate.high;
         }
@@ -138,22 +170,21 @@ size_t vector_probe_scan(struct vector_probe *probe, const struct vector_column 
                          struct vector_candidate *candidates) {
     ASSERT(column->format.dimensions == probe->format.dimensions);
     ASSERT(column->format.metric == probe->format.metric);
-    const bool filters = probe->has_sketch && column->sketch_bytes != 0 && isfinite(distance_max);
+    const bool filters =
+        probe->has_sketch && column->item_bytes[ROW_SKETCHES] != 0 && isfinite(distance_max);
     if (filters) {
         sketch_query_limit(&probe->sketch, distance_max);
     }
+    const enum row_part first = filters ? ROW_SKETCHES : ROW_CODES;
+    prefetch_pages(column, first, rows, rows_count);
     struct batch batch;
     size_t count = 0;
-    for (size_t next = 0; next < rows_count;) {
-        size_t found = 0;
-        for (; next < rows_count && found < BATCH_ROWS; next++) {
-            batch.numbers[found] = rows[next];
-            batch.rows[found] = vector_row_find(column, rows[next]);
-            found += batch.rows[found] != NULL;
-        }
-        batch.count = found;
+    for (size_t next = 0; next < rows_count; next += BATCH_ROWS) {
+        const size_t taken = rows_count - next < BATCH_ROWS ? rows_count - next : BATCH_ROWS;
+        gather(&batch, column, first, rows + next, taken);
         if (filters) {
             filter_by_sketches(probe, column, &batch);
+            gather(&batch, column, ROW_CODES, batch.numbers, batch.count);
         }
         count += scan_codes(probe, column, &batch, distance_max, candidates + count);
     }
