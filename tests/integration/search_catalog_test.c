@@ -27,9 +27,10 @@ static void fill(redisContext *client) {
     write_documents(client);
 }
 
-/* The server has what fill() creates, and no other index. */
+/* The server has what fill() creates, and no other index. It indexes without any FT command. */
 static void expect_filled(const struct server *server) {
     redisContext *client = server_connect(server);
+    expect_info(client, "search_total_num_docs_in_indexes", 6);
     EXPECT(client, "[first]", "FT._LIST");
     EXPECT(client, RED_DOCUMENTS, "FT.SEARCH first" RED);
     EXPECT(client, "+OK", "SELECT 2");

@@ -8,7 +8,7 @@
 
 static struct effect_record record_of(enum effect_kind kind, const char *key) {
     bool is_node = kind == EFFECT_DATABASE_FLUSH || kind == EFFECT_DATABASE_SWAP ||
-                   kind == EFFECT_MESSAGE || effect_is_of_library(kind);
+                   kind == EFFECT_MESSAGE || effect_is_of_definition(kind);
     bool has_key = !is_node && kind != EFFECT_SLOT_DIGEST && !effect_is_of_record(kind);
     struct span name = has_key ? span_of_string(key) : span_of("", 0);
     return (struct effect_record){

@@ -2,6 +2,7 @@
  * little memory. */
 #include "core/execute/conversion.h"
 #include "core/store/image/digest.h"
+#include "core/store/index_catalog.h"
 #include "core/store/sorted_set/sorted_value.h"
 
 #include "tests/simulation/disk.h"
@@ -340,6 +341,43 @@ START_TEST(disk_that_is_full_at_any_time_is_told_and_leaves_no_part_of_an_rdb_fi
 }
 END_TEST
 
+static void keep_catalog(void *context, struct span name, struct span value) {
+    if (span_is(name, CATALOG_RDB_FIELD)) {
+        buffer_append_span(context, value);
+    }
+}
+
+START_TEST(rdb_file_has_the_index_definitions_as_the_embedded_wal_leaves_them) {
+    static const char *const changes[][2] = {{"b", "new"}, {"a", "gone"}, {"c", "last"}, {"a", ""}};
+    struct fixture fixture;
+    open_fixture(&fixture, 1);
+    tailed_open(&fixture.tailed, &fixture.disk, fixture.data.store, &fixture.report);
+    tailed_cut(&fixture.tailed, fixture.position);
+    for (size_t i = 0; i < UNIT_COUNT(changes); i++) {
+        const struct effect change = {.kind = EFFECT_INDEX_CHANGE,
+                                      .field = span_of_string(changes[i][0]),
+                                      .value = span_of_string(changes[i][1]),
+                                      .number = 1};
+        tailed_frame(&fixture.tailed, fixture.position++,
+                     &(struct effect_record){.effect = change, .slot = EFFECT_NODE_SLOT});
+    }
+    tailed_finish(&fixture.tailed, fixture.position);
+    ck_assert_int_eq(convert(&fixture, MERGE_BYTES_MIN), IMPORT_DONE);
+    struct buffer catalog = BUFFER_EMPTY;
+    const struct rdb_file_source source = {
+        .disk = &fixture.disk,
+        .name = "dump.rdb",
+        .observer = {.context = &catalog, .field = keep_catalog}};
+    ck_assert_int_eq(rdb_file_read(&source, NULL, &fixture.report), RDB_READ_DONE);
+    ck_assert(span_equal(buffer_span(&catalog), span_of_string("\1\1b\3new\1\1c\4last")));
+    ck_assert(catalog_is_valid(buffer_span(&catalog)));
+    ck_assert(!catalog_is_valid(span_of(catalog.bytes, catalog.length - 1)));
+    ck_assert(!catalog_is_valid(span_of_string("\1\1c\4last\1\1b\3new")));
+    buffer_free(&catalog);
+    close_fixture(&fixture);
+}
+END_TEST
+
 START_TEST(effects_on_elements_with_names_name_one) {
     for (unsigned kind = 1; kind < EFFECT_KINDS; kind++) {
         const struct effect_kind_row *row = effect_kind_find(kind);
@@ -356,6 +394,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         effects_on_elements_with_names_name_one,
+        rdb_file_has_the_index_definitions_as_the_embedded_wal_leaves_them,
         rdb_file_of_a_snapshot_has_all_that_changed_while_it_was_taken,
         large_collection_that_went_and_came_again_has_no_expiry_of_before,
         disk_that_is_full_at_any_time_is_told_and_leaves_no_part_of_an_rdb_file,

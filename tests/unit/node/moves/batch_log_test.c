@@ -87,6 +87,7 @@ START_TEST(only_changes_of_the_batch_behind_each_image_are_kept) {
     add(fixture, EFFECT_KEY_DELETE, 3, "e");
     add(fixture, EFFECT_MESSAGE, EFFECT_NODE_SLOT, "");
     add(fixture, EFFECT_LIBRARY_DELETE, EFFECT_NODE_SLOT, "");
+    add(fixture, EFFECT_INDEX_CHANGE, EFFECT_NODE_SLOT, "");
     add(fixture, EFFECT_KEY_DELETE, 1, "f");
     const uint64_t end = end_frame(fixture);
     ck_assert_int_eq(read_keys(fixture, middle), BATCH_LOG_AT_END);
