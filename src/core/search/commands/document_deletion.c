@@ -6,7 +6,7 @@
 #include "core/search/index/matcher.h"
 
 /* The work of deleting one key and logging that, in the units of search_index.h. */
-#define DELETE_WORK 100
+#define DELETE_WORK 200
 
 struct deletion {
     struct index_definition *definition;
