@@ -187,22 +187,43 @@ static void check_shard_that_is_down(struct world *world) {
     barrier_cluster(nodes, NODES);
 }
 
-/* The second index has the name of the first, whose prefix must not count on any shard. */
+/* Replaces the index "old", and sends a command in the same write. That command reaches the other
+ * shards before they have fetched the new definition. */
+static void expect_after_replacing(redisContext *client, const char *prefix, const char *wanted,
+                                   const char *command) {
+    char pipeline[256];
+    snprintf(pipeline, sizeof(pipeline),
+             "FT.DROPINDEX old\r\nFT.CREATE old PREFIX 1 %s " SCHEMA "\r\n%s\r\n", prefix, command);
+    ck_assert_int_eq(write(client->fd, pipeline, strlen(pipeline)), strlen(pipeline));
+    EXPECT_NEXT(client, "+OK");
+    EXPECT_NEXT(client, "+OK");
+    EXPECT_NEXT(client, wanted);
+}
+
+/* No shard may search or delete by an earlier definition of the name. */
 static void check_deletion(const struct world *world) {
     fill(standalone_connect(&world->nodes[FIRST]), "old");
     fill(standalone_connect(&world->nodes[FIRST]), "new");
-    redisContext *client = standalone_connect(&world->nodes[REPLICA]);
+    redisContext *client = standalone_connect(&world->nodes[LAST]);
     EXPECT(client, "[:60]", "FT.SEARCH old * LIMIT 0 0");
-    /* A pause keeps SECOND from adopting. */
-    expect_prefix(node_ask(&world->nodes[SECOND], "CLIENT PAUSE 200 WRITE"), "+OK");
-    EXPECT(client, "+OK", "FT.DROPINDEX old");
-    EXPECT(client, "+OK", "FT.CREATE old PREFIX 1 new: " SCHEMA);
-    EXPECT(client, "+OK", "FT.DROPINDEX old DD");
+    expect_after_replacing(client, "old:1", "[:11]", "FT.SEARCH old * LIMIT 0 0");
+    expect_after_replacing(client, "new:", "+OK", "FT.DROPINDEX old DD");
     EXPECT(client, "[]", "KEYS new:*");
     EXPECT(client, ":120", "DBSIZE");
     EXPECT(client, "+OK", "FT.CREATE old PREFIX 1 old: " SCHEMA);
-    expect_prefix(node_ask(&world->nodes[FIRST], "FT.DROPINDEX old DD"), "+OK");
+    expect_prefix(node_ask(&world->nodes[REPLICA], "FT.DROPINDEX old DD"), "+OK");
     EXPECT(client, ":60", "DBSIZE");
+    redisFree(client);
+}
+
+/* SECOND gives slots to a shard that has answered already, and only then gets to its question. */
+static void check_late_shard(const struct world *world) {
+    redisContext *client = server_connect(&world->nodes[REPLICA]);
+    expect_prefix(node_ask(&world->nodes[SECOND], "CLIENT PAUSE 700 ALL"), "+OK");
+    client_send(client, COUNT);
+    const struct reply_text id = move_begin(&world->nodes[LAST], "5461 8000");
+    EXPECT_NEXT(client, "[:60]");
+    move_expect_end(&world->nodes[LAST], &id, "completed");
     redisFree(client);
 }
 
@@ -226,7 +247,6 @@ static void migrate_under_searches(const struct world *world, size_t target, con
 /* FIRST gets slot 16383, and is replaced by REPLICA. */
 static void check_migration_and_failover(struct world *world) {
     struct server *nodes = world->nodes;
-    migrate_under_searches(world, LAST, "5461 8000");
     migrate_under_searches(world, FIRST, "14000 16383");
     expect_all_ports(world, "PING");
     barrier_cluster(nodes, NODES);
@@ -257,6 +277,7 @@ START_TEST(a_cluster_answers_like_one_server_through_faults_and_migrations) {
     check_restricted_user(&world);
     check_shard_that_is_down(&world);
     check_deletion(&world);
+    check_late_shard(&world);
     check_migration_and_failover(&world);
     check_flush(&world);
     server_remove_folder(world.nodes[FIRST].folder);

@@ -98,7 +98,7 @@ static inline unsigned needs_level(const struct command *row, const struct span 
 /* NEED_LEASE. Inline, like the next function, because each GET asks. */
 static inline bool needs_lease(const struct command *row) {
     return (row->flags & COMMAND_WRITE) != 0 || row->keys[0].flags != 0 ||
-           (row->rules & RULE_RUNS_QUEUE) != 0;
+           (row->rules & RULE_RUNS_QUEUE) != 0 || (row->categories & CATEGORY_SEARCH) != 0;
 }
 
 /* NEED_QUORUM. A reply about the node or the connection needs none. */

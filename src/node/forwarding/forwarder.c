@@ -122,9 +122,15 @@ void forwarder_sweep(struct connection *connection) {
 
 /* ---- here, or elsewhere ---- */
 
-/* Whether a request with this destination can run here without a tunnel. */
+/* Whether a request with this destination can run here without a tunnel. At the main port, a
+ * primary that cannot serve its own shard refuses the request like any other. */
 static bool runs_here(const struct worker *worker, const struct connection *connection,
                       const struct request *request, const struct destination *destination) {
+    if (UNLIKELY(connection->face == FACE_OWN)) {
+        const struct cluster *cluster = worker->node->cluster;
+        return destination->kind == DESTINATION_SHARD &&
+               map_slot_owner(cluster->map, destination->slot) == cluster->myself;
+    }
     const struct command *row = request->command->command;
     const bool may_block = (row->flags & COMMAND_BLOCKING) != 0 && !connection_in_multi(connection);
     const bool needs_watches = (row->rules & RULE_NEVER_QUEUED) != 0 &&

@@ -24,6 +24,9 @@
 #define ANCHOR_IS_MARKED                                                                           \
     "TRYAGAIN Unsharded databases are read-only while slot 16383 is being migrated with CLUSTER "  \
     "SETSLOT"
+#define INDEXES_ARE_FIXED                                                                          \
+    "TRYAGAIN Search indexes cannot be created or dropped while slot 16383 is being migrated "     \
+    "with CLUSTER SETSLOT"
 #define DATABASE_0_IS_UNSHARDED                                                                    \
     "ERR Database 0 is unsharded, so cluster clients cannot use it. Connect a standalone client "  \
     "to cluster-standalone-port, or select a sharded database (cluster-sharded-databases)"
@@ -612,7 +615,9 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
         target = map_slot_owner(cluster->map, inquiry.slot);
     }
     if (kind == REDIRECT_NONE && fills_closed_database(&inquiry)) {
-        buffer_append_string(error, ANCHOR_IS_MARKED);
+        buffer_append_string(error, search_reach_applies(command.command->command)
+                                        ? INDEXES_ARE_FIXED
+                                        : ANCHOR_IS_MARKED);
         return CLUSTER_REFUSED;
     }
     if (LIKELY(kind == REDIRECT_NONE)) {
