@@ -13,6 +13,7 @@
 #include "base/paging.h"
 #include "core/undo/rewind.h"
 #include "node/worker/slots/applying.h"
+#include "node/worker/state/shortage.h"
 #include "node/worker/state/stop.h"
 
 #include <inttypes.h>

@@ -1,7 +1,6 @@
 #include "node/worker/state/node.h"
 
 #include "base/hash/crc64.h"
-#include "base/io/clock.h"
 #include "base/io/files.h"
 #include "base/io/memory_disk.h"
 #include "core/store/compression/compression.h"
@@ -106,18 +105,6 @@ int64_t node_thread_bytes(const struct node *node) {
 
 int64_t node_unmeasured_bytes(const struct node *node) {
     return node_thread_bytes(node) - atomic_load(&node->counters.memory_measured_thread);
-}
-
-void node_refresh_memory(struct node *node) {
-    int64_t measured_us =
-        atomic_load_explicit(&node->counters.memory_measured_us, memory_order_acquire);
-    int64_t measured =
-        atomic_load_explicit(&node->counters.memory_measured_thread, memory_order_acquire);
-    if (node->measure_memory != NULL &&
-        (clock_monotonic_us() - measured_us >= NODE_MEMORY_KEPT_US ||
-         measured - node_thread_bytes(node) >= NODE_MEMORY_FREED_BYTES)) {
-        node->measure_memory(node);
-    }
 }
 
 uint64_t node_hidden_bytes(const struct node *node) {

@@ -526,9 +526,6 @@ static inline bool node_is_over_memory(const struct node *node) {
 uint64_t node_log_memory(const struct node *node);
 /* The same, and the log itself if it is a log in memory. */
 uint64_t node_log_memory_all(const struct node *node);
-/* Has it measured unless the last figure is still good. Before a decision against a client or a
- * key, which a figure of the past must not cause. */
-void node_refresh_memory(struct node *node);
 /* Returns the workers' net allocations since the last measurement, as far as they have published
  * them. Any thread. */
 int64_t node_unmeasured_bytes(const struct node *node);

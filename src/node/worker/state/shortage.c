@@ -1,5 +1,6 @@
 #include "node/worker/state/shortage.h"
 
+#include "base/io/clock.h"
 #include "core/cluster/map/map_moves.h"
 #include "core/store/cold/cold_space.h"
 #include "core/store/cold/cold_sweep.h"
@@ -112,4 +113,16 @@ enum removal_means shortage_means_of(const struct worker *worker) {
     const bool may_evict = shortage_has_offer(worker) && !worker->is_paused &&
                            !shortage_forbids_eviction(worker) && !shortage_lacks_slots(node);
     return may_evict ? REMOVAL_BY_EVICTING : REMOVAL_IMPOSSIBLE;
+}
+
+void node_refresh_memory(struct node *node) {
+    int64_t measured_us =
+        atomic_load_explicit(&node->counters.memory_measured_us, memory_order_acquire);
+    int64_t measured =
+        atomic_load_explicit(&node->counters.memory_measured_thread, memory_order_acquire);
+    if (node->measure_memory != NULL &&
+        (clock_monotonic_us() - measured_us >= NODE_MEMORY_KEPT_US ||
+         measured - node_thread_bytes(node) >= NODE_MEMORY_FREED_BYTES)) {
+        node->measure_memory(node);
+    }
 }

@@ -60,4 +60,8 @@ enum removal_means {
 /* Returns how the node would free memory now. The caller need not hold the lock of a store. */
 enum removal_means shortage_means_of(const struct worker *worker);
 
+/* Has the memory measured again, unless the last result is still valid. Call it before a decision
+ * against a client or a key, which an outdated result must not cause. */
+void node_refresh_memory(struct node *node);
+
 #endif

@@ -5,6 +5,7 @@
 #include "core/store/expiry.h"
 #include "core/store/value.h"
 #include "node/worker/connection/connection_control.h"
+#include "node/worker/state/shortage.h"
 #include "node/worker/store/locks.h"
 #include "node/worker/tick/tick.h"
 #include "node/worker/tick/worker_setup.h"
