@@ -76,8 +76,7 @@ static bool count_readable(const struct call *call, struct progress *progress) {
     struct search_host *host = call->environment->search_host;
     for (; progress->store < call->environment->keyspace->store_count; progress->store++) {
         struct search_index *index = index_in(call, progress->store);
-        if (!search_index_settle(index, call->now_ms, &host->work_left) ||
-            !count_rows(host, index, progress)) {
+        if (!search_host_settle(host, index, call->now_ms) || !count_rows(host, index, progress)) {
             return false;
         }
         progress->cursor = 0;

@@ -135,8 +135,7 @@ static bool settle(struct search *search, uint32_t store, struct row_source *sou
     search->is_stale = index == NULL || search_index_serial(index) != search->serials[store];
     *source = (struct row_source){
         .call = search->call, .store = keyspace_of(search)->stores[store], .index = index};
-    return !search->is_stale &&
-           search_index_settle(index, search->call->now_ms, &search->host->work_left);
+    return !search->is_stale && search_host_settle(search->host, index, search->call->now_ms);
 }
 
 /* Calls `walk` for the rest of each store. Returns false if the run has to end first. */

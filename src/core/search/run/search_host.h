@@ -16,7 +16,7 @@
 #define TARN_SEARCH_HOST_H
 
 #include "core/commands/call.h"
-#include "core/search/syntax/index_definition.h"
+#include "core/search/index/search_index.h"
 
 enum key_right { KEY_RIGHT_READ, KEY_RIGHT_WRITE };
 
@@ -42,13 +42,14 @@ struct search_host {
     void *state; /* NULL in the first run */
     void (*release)(void *state);
     bool is_unfinished;   /* the command needs another run */
+    bool awaits_index;    /* an index reads values from disk, so that run need not follow at once */
     uint64_t next_stores; /* the stores that the next run needs, as bits; 0: all */
     size_t state_bytes;   /* the memory of `state`, which counts as the client's */
 };
 
 /* Returns a host for a command that runs at once, and may use all keys. */
 static inline struct search_host search_host_unlimited(void) {
-    return (struct search_host){.work_left = INT64_MAX / 2};
+    return (struct search_host){.work_left = SEARCH_WORK_UNLIMITED};
 }
 
 /* Asks for another run, which gets `state`. */
@@ -58,6 +59,14 @@ static inline void search_host_pause(struct search_host *host, void *state,
     host->state = state;
     host->release = release;
     host->is_unfinished = true;
+}
+
+/* Settles an index with the run's work. Returns false if the command has to pause first. */
+static inline bool search_host_settle(struct search_host *host, struct search_index *index,
+                                      int64_t now_ms) {
+    const bool is_settled = search_index_settle(index, now_ms, &host->work_left);
+    host->awaits_index = !is_settled && host->work_left > 0;
+    return is_settled;
 }
 
 static inline bool search_host_may_read(const struct search_host *host, struct span key) {

@@ -393,7 +393,9 @@ static enum dispatch_outcome run_search(struct worker *worker, struct connection
         if (notes_may_be_due(worker)) { /* FT.DROPINDEX DD is noted with its first step. */
             notes_end_command(worker, connection, command, 0);
         }
-        return searching_pause(&searching, step_us) ? DISPATCH_FETCH : hold_for(worker, HOLD_WOKEN);
+        return searching_pause(&searching, step_us)
+                   ? DISPATCH_FETCH
+                   : hold_for(worker, searching.host.awaits_index ? HOLD_INDEX : HOLD_WOKEN);
     }
     const int64_t earlier_us = searching_end(&searching);
     timer.started_us -= earlier_us;

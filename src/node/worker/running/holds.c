@@ -125,6 +125,7 @@ static const struct hold_row rows[HOLDS] = {
     ROW(PUBLISH, WAIT_FOR_MEMORY, .retries_first = true),
     ROW(TOKEN, WAIT_FOR_STORE),
     ROW(KEYS_READ, WAIT_FOR_STORE),
+    ROW(INDEX, WAIT_FOR_COLD, at_deadline),
     ROW(VALIDATION, WAIT_FOR_NOTHING, at_deadline),
     ROW(KEEP, WAIT_FOR_NOTHING, at_timer),
 };

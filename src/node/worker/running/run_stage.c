@@ -14,6 +14,7 @@
 #include "node/worker/running/look_ahead.h"
 #include "node/worker/running/mail.h"
 #include "node/worker/running/parsing.h"
+#include "node/worker/running/searching.h"
 #include "node/worker/slots/long_copy.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/connection_state.h"
@@ -155,12 +156,11 @@ static inline bool is_routed_remotely(const struct worker *worker,
 static enum remote_outcome route_remotely(struct worker *worker, struct connection *connection,
                                           struct request *request) {
     struct long_copy *copy = long_copy_take(connection->requests);
-    struct long_search *search = connection->requests->search;
-    connection->requests->search = NULL;
+    struct long_search *search = searching_take(connection->requests);
     const enum remote_outcome outcome = worker->node->remote->route(worker, connection, request);
     if (outcome == REMOTE_RUNS_HERE) {
         long_copy_return(connection->requests, copy);
-        connection->requests->search = search;
+        searching_return(connection->requests, search);
     } else {
         long_copy_drop(copy);
         long_search_drop(&search);

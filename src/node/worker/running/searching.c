@@ -4,6 +4,10 @@
 #include "node/worker/access/permission.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/fetching.h"
+#include "node/worker/state/deadlines.h"
+
+/* The delay of a search whose index is reading values from disk. */
+#define INDEX_RETRY_MS 1
 
 /* ---- the host's functions ---- */
 
@@ -84,6 +88,8 @@ bool searching_pause(struct searching *searching, int64_t duration_us) {
     list->items[list->next].tries = 0; /* The request has made progress, so it needs no stop. */
     if (searching->batch != NULL) {
         fetching_read(worker, searching->connection, searching->batch);
+    } else if (host->awaits_index) {
+        deadlines_add(worker, deadline_us_in(INDEX_RETRY_MS));
     }
     return searching->batch != NULL;
 }

@@ -28,6 +28,18 @@ struct searching {
     struct cold_batch *batch;       /* the values that the next run needs, or NULL */
 };
 
+/* Takes the state of an unfinished search out of the list, and returns it. It may be NULL. */
+static inline struct long_search *searching_take(struct request_list *list) {
+    struct long_search *search = list->search;
+    list->search = NULL;
+    return search;
+}
+
+/* Reverses searching_take(). */
+static inline void searching_return(struct request_list *list, struct long_search *search) {
+    list->search = search;
+}
+
 /* Installs the host, with the state of earlier runs. `may_pause` is false in EXEC and scripts. */
 void searching_begin(struct searching *searching, struct worker *worker,
                      struct connection *connection, const struct queued_command *command,

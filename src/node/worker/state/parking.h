@@ -57,6 +57,7 @@ enum hold {
     HOLD_PUBLISH,
     HOLD_TOKEN,
     HOLD_KEYS_READ,
+    HOLD_INDEX,
     HOLD_VALIDATION,
     HOLD_KEEP,
     HOLDS,
