@@ -194,7 +194,7 @@ static void expect_after_replacing(redisContext *client, const char *prefix, con
     char pipeline[256];
     snprintf(pipeline, sizeof(pipeline),
              "FT.DROPINDEX old\r\nFT.CREATE old PREFIX 1 %s " SCHEMA "\r\n%s\r\n", prefix, command);
-    ck_assert_int_eq(write(client->fd, pipeline, strlen(pipeline)), strlen(pipeline));
+    ck_assert_int_eq(write(client->fd, pipeline, strlen(pipeline)), (ssize_t)strlen(pipeline));
     EXPECT_NEXT(client, "+OK");
     EXPECT_NEXT(client, "+OK");
     EXPECT_NEXT(client, wanted);
