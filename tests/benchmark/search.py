@@ -177,13 +177,12 @@ class Contender:
         """A new server."""
         return store_start(self.binary, {SERVER_CORE}, extra=self.extra, directory=directory)
 
-    def load(self, stack: ExitStack, workload: Workload) -> None:
+    def load(self, stack: ExitStack, workload: Workload, directory: str) -> None:
         """Measures inserts, memory and a restart, and leaves the servers running."""
         documents = len(workload.inserts)
         with self.start() as server:
             exchange(server, workload.inserts, INSERT_PIPELINE)
             plain_bytes = info_number(server, "memory", "used_memory")
-        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="tarn-benchmark-"))
         for algorithm, kept in (("FLAT", None), ("HNSW", directory)):
             server = self.servers[algorithm] = stack.enter_context(self.start(kept))
             server.ask(*workload.create(algorithm))
@@ -243,7 +242,7 @@ def table_run(bench: Bench, row: str, workload: Workload) -> None:
     tarn, *peers = contenders = contenders_find(bench, workload)
     with ExitStack() as stack:
         for contender in contenders:
-            contender.load(stack, workload)
+            contender.load(stack, workload, tempfile.mkdtemp(dir=bench.directory))
         exact, *theirs = ([keys_of(exchange(contender.servers["FLAT"], load)[1])
                            for load in (workload.nearest(), workload.filters())] for contender in contenders)
         for contender in contenders:

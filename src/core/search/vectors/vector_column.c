@@ -97,6 +97,7 @@ static struct vector_page *open_page(struct vector_column *column, struct heap *
     if (index >= column->pages_capacity) {
         resize_directory(column, heap, 2 * index + 1);
     }
+    ASSERT(column->pages != NULL);
     if (column->pages[index] == NULL) {
         column->pages[index] = allocate(column, heap, sizeof(struct vector_page));
         *column->pages[index] = (struct vector_page){.count = 0};
