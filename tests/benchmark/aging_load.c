@@ -35,6 +35,7 @@ enum {
     ELEMENTS = 4,
     DIMENSIONS = 64, /* as in aging.py */
     GROUPS = 10000,
+    TEXT_ONE_IN = 8, /* of the bytes of a document; the others are not indexed */
     PIPELINE = 16,
     POPULAR_ONE_IN = 12,
     TURN_BYTES_PER_POPULAR_KEY = 8192,
@@ -119,19 +120,22 @@ static void write_value(struct load *load, size_t size_bytes, const char *value)
     fputs("\r\n", load->output);
 }
 
-/* Queues the command that creates a hash with a text of size_bytes, a tag, a number and a vector. */
+/* Queues the command that creates a hash with a tag, a number, a vector and size_bytes of text. */
 static void write_document(struct load *load, struct key key, size_t size_bytes) {
     float vector[DIMENSIONS];
     for (size_t i = 0; i < DIMENSIONS; i++) {
         vector[i] = (float)(drand48() - 0.5);
     }
-    begin(load, "HSET", key, 8);
+    begin(load, "HSET", key, 10);
     fprintf(load->output, "$5\r\ngroup\r\n$5\r\n%05zu\r\n$6\r\nnumber\r\n$10\r\n%010" PRIu32 "\r\n",
             draw(GROUPS), key.number);
     fputs("$6\r\nvector\r\n", load->output);
     write_value(load, sizeof(vector), (const char *)vector);
+    const char *text = load->text.bytes + draw(load->text.size_bytes - size_bytes);
     fputs("$4\r\ntext\r\n", load->output);
-    write_value(load, size_bytes, load->text.bytes + draw(load->text.size_bytes - size_bytes));
+    write_value(load, size_bytes / TEXT_ONE_IN, text);
+    fputs("$6\r\nanswer\r\n", load->output);
+    write_value(load, size_bytes - size_bytes / TEXT_ONE_IN, text);
 }
 
 /* Queues the command that creates a key, with size_bytes in all its elements together. */

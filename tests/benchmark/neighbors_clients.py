@@ -90,7 +90,7 @@ LARGE_GETS = Client("large-gets", lambda number: [b"GET", b"big:%012d" % number]
 LARGE_SETS = Client("large-sets", lambda number: [b"SET", b"big:%012d" % number, random.randbytes(MIB)], 20,
                     distinct=LARGE_KEYS)
 VECTOR_SEARCHES = Client("vectors", vector_search, 8, 4, distinct=8)
-TEXT_SEARCHES = Client("text", text_search, 8, 4, distinct=8)
+TEXT_SEARCHES = Client("text", text_search, 8, distinct=8)
 AGGREGATIONS = Client("aggregations", aggregation, 8)
 
 
