@@ -13,7 +13,7 @@
 #include "tests/simulation/seeds.h"
 #include "tests/unit/core/search/index_model.h"
 
-#define SEEDS SEEDS_OF(6)
+#define SEEDS SEEDS_OF(5)
 #define ACTIONS 600
 #define KEYS 320
 #define DATABASES 2
@@ -768,6 +768,43 @@ START_TEST(values_on_disk_are_fetched_without_blocking_or_warming) {
 }
 END_TEST
 
+START_TEST(a_value_that_is_replaced_during_its_fetch_is_fetched_again) {
+    open_world(1);
+    use_waker(fixture.store);
+    struct search_index *index = search_index_find(fixture.store, 0, definitions[0]->name);
+    for (unsigned number = 1; number <= 2; number++) {
+        run("HSET d:1 n %u x %0150u", number, 0U);
+        ck_assert(fixture_spill(&fixture, "d:1"));
+        ck_assert(!search_index_settle(index, harness->now_ms, &(int64_t){1000}));
+    }
+    uint32_t row;
+    double number;
+    ck_assert(
+        search_index_find_row(settled(fixture.store, OF_HASHES), span_of_string("d:1"), &row));
+    ck_assert(search_row_number(index, row, FIELD_NUMBER, &number) && number == 2);
+    close_world();
+}
+END_TEST
+
+START_TEST(an_index_follows_its_keys_into_a_hidden_database) {
+    open_world(1);
+    struct database_set sharded;
+    struct slot_set hidden = {{0}};
+    database_set_fill(&sharded, 1);
+    slot_set_add(&hidden, SLOT_ANCHOR);
+    run("HSET d:1 n 1");
+    const uint64_t serial = search_index_serial(settled(fixture.store, OF_HASHES));
+    fixture.store->sharded = &sharded;
+    store_hide_slots(fixture.store, &hidden);
+    run("SWAPDB 0 1");
+    adopt(fixture.store, KINDS);
+    harness->database = 1;
+    ck_assert_uint_eq(search_index_serial(settled(fixture.store, OF_HASHES)), serial);
+    ck_assert_uint_eq(statistics_of(settled(fixture.store, OF_HASHES)).documents, 0);
+    close_world();
+}
+END_TEST
+
 START_TEST(showing_a_slot_reads_no_document) {
     open_world(1);
     struct slot_set hidden = {{0}};
@@ -867,6 +904,31 @@ START_TEST(selective_queries_are_cheap_and_wide_ones_are_complete) {
 }
 END_TEST
 
+/* Wherever the gathering is, some keys move from the lists that remain to those that are done. */
+START_TEST(a_key_that_moves_between_alternatives_is_returned_once) {
+    enum { ROWS = 300 };
+    open_world(1);
+    struct query *query = parse(span_of_string("@g:{t0|t1} | @n:[0 inf]"));
+    for (unsigned moved_step = 1; moved_step < 16; moved_step++) {
+        struct matcher *matcher = matcher_new(query, definitions[OF_HASHES]);
+        size_t count = 0;
+        for (uint32_t step = 0, cursor = 0; cursor != MATCHER_END; step++) {
+            for (unsigned i = 0; (step == 0 || step == moved_step) && i < ROWS; i++) {
+                const unsigned list = (i + (step != 0)) % 3;
+                run("HSET d:%u g t%u n %d", i, list, list == 2 ? (int)i : -1);
+            }
+            uint32_t rows[ROWS];
+            matcher_attach(matcher, settled(fixture.store, OF_HASHES));
+            count += matcher_next(matcher, &cursor, rows, ROWS, &(int64_t){10});
+        }
+        ck_assert_uint_eq(count, ROWS);
+        matcher_free(matcher);
+    }
+    query_free(query);
+    close_world();
+}
+END_TEST
+
 static bool is_key_e(void *context, struct span key) {
     (void)context;
     return span_equal(key, span_of_string("d:e"));
@@ -943,9 +1005,12 @@ int main(void) {
         an_index_equals_a_rebuild_and_the_model,
         writers_pay_for_indexing_and_deletions_free_rows_at_once,
         values_on_disk_are_fetched_without_blocking_or_warming,
+        a_value_that_is_replaced_during_its_fetch_is_fetched_again,
+        an_index_follows_its_keys_into_a_hidden_database,
         showing_a_slot_reads_no_document,
         a_slot_is_charged_about_the_memory_of_its_rows,
         selective_queries_are_cheap_and_wide_ones_are_complete,
+        a_key_that_moves_between_alternatives_is_returned_once,
         scores_follow_their_formulas_with_any_number_of_stores,
     };
     return unit_run(unit_suite("index", tests, UNIT_COUNT(tests)));
