@@ -101,7 +101,7 @@ static struct term *obtain_word(struct search_index *index, struct span text, ui
         const struct term_name stem = {.space = SPACE_STEMS,
                                        .text = analyzer_stem(index->indexer->analyzer, text)};
         if (stem.text.length > 0 && !span_equal(stem.text, text)) {
-            word->stem = obtain_term(index, stem, field)->id;
+            term_link_stem(word, obtain_term(index, stem, field));
         }
     } else if (word->stem != ID_NONE) {
         note_field(vocabulary_term(&index->vocabulary, word->stem), field);
@@ -265,7 +265,11 @@ static void note_uses(struct rewrite *rewrite, uint32_t position, uint32_t conte
             continue;
         }
         double frequency = note_use(indexer, run.cells[i], content, weight);
-        const uint32_t stem = vocabulary_term(&rewrite->index->vocabulary, run.cells[i])->stem;
+        const struct term *term = vocabulary_term(&rewrite->index->vocabulary, run.cells[i]);
+        const uint32_t stem = term->stem;
+        if (term->rows_count > 1) {
+            __builtin_prefetch(term->postings);
+        }
         if (stem != ID_NONE) {
             const double stem_weight = field->has_no_stems ? 0 : weight;
             frequency = larger(frequency, note_use(indexer, stem, content, stem_weight));

@@ -183,8 +183,9 @@ static void begin_walk(struct matcher *matcher) {
     matcher->candidates = matcher->index->documents;
     for (uint32_t i = 0; i < matcher->conditions_count; i++) {
         struct condition *condition = &matcher->conditions[i];
-        condition->is_gathered = false;
-        condition->is_decided = matcher->query->nodes[condition->node].op == QUERY_ALL;
+        const enum query_operator op = matcher->query->nodes[condition->node].op;
+        condition->is_gathered = op == QUERY_PHRASE; /* Its words are gathered instead. */
+        condition->is_decided = op == QUERY_ALL;
     }
     matcher->work += matcher->conditions_count / CONDITIONS_PER_WORK;
 }

@@ -4,10 +4,12 @@
 
 #define LOOKUP_WORK 10
 #define CELLS_PER_WORK 4
+#define LANES 4
 
 bool match_text(const struct query_node *node, struct span text) {
     const struct span part = node->text;
-    if (text.length < part.length) {
+    const bool is_anchored = node->affix == QUERY_WHOLE || node->affix == QUERY_PREFIX;
+    if (text.length < part.length || (is_anchored && text.bytes[0] != part.bytes[0])) {
         return false;
     }
     switch (node->affix) {
@@ -61,6 +63,45 @@ struct word_test match_word_test(struct matcher *matcher, uint32_t node, uint32_
     return test;
 }
 
+static size_t count_cells(struct cell_run run, uint32_t id) {
+    if (id == ID_NONE) {
+        return 0;
+    }
+    /* With a fixed number of lanes, the compiler uses vector instructions. */
+    uint32_t lanes[LANES] = {0};
+    size_t at = 0;
+    for (; at + LANES <= run.count; at += LANES) {
+        for (size_t i = 0; i < LANES; i++) {
+            lanes[i] += run.cells[at + i] == id;
+        }
+    }
+    size_t count = 0;
+    for (size_t i = 0; i < LANES; i++) {
+        count += lanes[i] + (at + i < run.count && run.cells[at + i] == id);
+    }
+    return count;
+}
+
+bool word_test_count(const struct word_test *test, struct cell_run run, size_t counts[WORD_FORMS]) {
+    const struct vocabulary *vocabulary = test->vocabulary;
+    if (test->affix != NULL) {
+        for (size_t i = 0; i < run.count; i++) {
+            counts[FORM_WORD] +=
+                run.cells[i] != ID_NONE &&
+                match_text(test->affix, term_text(vocabulary_term(vocabulary, run.cells[i])));
+        }
+        return counts[FORM_WORD] > 0;
+    }
+    counts[FORM_WORD] += count_cells(run, test->terms[FORM_WORD]);
+    counts[FORM_STEM_AS_WORD] += count_cells(run, test->terms[FORM_STEM_AS_WORD]);
+    for (uint32_t id = test->terms[FORM_STEM]; id != ID_NONE;) {
+        id = vocabulary_term(vocabulary, id)->next_word;
+        counts[FORM_STEM] +=
+            id == test->terms[FORM_WORD] ? counts[FORM_WORD] : count_cells(run, id);
+    }
+    return counts[FORM_WORD] + counts[FORM_STEM_AS_WORD] + counts[FORM_STEM] > 0;
+}
+
 static struct cell_run values_of(struct matcher *matcher, const struct index_row *row,
                                  uint32_t field) {
     const struct cell_run run = cells_values(matcher->definition, row->cells, field);
@@ -96,11 +137,8 @@ static bool has_word(struct matcher *matcher, uint32_t node, const struct index_
     const struct query_node *word = &matcher->query->nodes[node];
     for (uint32_t i = 0; i < word->fields_count; i++) {
         const struct word_test test = match_word_test(matcher, node, word->fields[i]);
-        const struct cell_run run = values_of(matcher, row, word->fields[i]);
-        for (size_t at = 0; at < run.count; at++) {
-            if (word_test_forms(&test, run.cells[at]) != 0) {
-                return true;
-            }
+        if (word_test_finds(&test, values_of(matcher, row, word->fields[i]))) {
+            return true;
         }
     }
     return false;

@@ -23,19 +23,12 @@ struct word_test {
 
 struct word_test match_word_test(struct matcher *matcher, uint32_t node, uint32_t field);
 
-/* Returns a bit for each form that the word in a cell has. An affix has only FORM_WORD. */
-static inline unsigned word_test_forms(const struct word_test *test, uint32_t cell) {
-    if (cell == ID_NONE) {
-        return 0;
-    }
-    if (test->affix != NULL) {
-        return match_text(test->affix, term_text(vocabulary_term(test->vocabulary, cell)));
-    }
-    const bool has_stem = test->terms[FORM_STEM] != ID_NONE &&
-                          vocabulary_term(test->vocabulary, cell)->stem == test->terms[FORM_STEM];
-    return (unsigned)(cell == test->terms[FORM_WORD]) << FORM_WORD |
-           (unsigned)(cell == test->terms[FORM_STEM_AS_WORD]) << FORM_STEM_AS_WORD |
-           (unsigned)has_stem << FORM_STEM;
+/* Adds to zeroed counts how many cells have each form. An affix has only FORM_WORD. Returns whether any has. */
+bool word_test_count(const struct word_test *test, struct cell_run run, size_t counts[WORD_FORMS]);
+
+static inline bool word_test_finds(const struct word_test *test, struct cell_run run) {
+    size_t counts[WORD_FORMS] = {0};
+    return word_test_count(test, run, counts);
 }
 
 #endif

@@ -159,13 +159,11 @@ static void score_word(const struct scoring *scoring, uint32_t node) {
         const struct word_test test = match_word_test(matcher, node, word->fields[i]);
         const struct cell_run run =
             cells_values(matcher->definition, scoring->row->cells, word->fields[i]);
-        for (size_t at = 0; at < run.count; at++) {
-            for (unsigned left = word_test_forms(&test, run.cells[at]); left != 0;
-                 left &= left - 1) {
-                frequencies[__builtin_ctz(left)] +=
-                    matcher->definition->fields[word->fields[i]].weight;
-                known->matches = true;
-            }
+        size_t counts[WORD_FORMS] = {0};
+        known->matches |= word_test_count(&test, run, counts);
+        for (uint32_t form = 0; form < WORD_FORMS; form++) {
+            frequencies[form] +=
+                (double)counts[form] * matcher->definition->fields[word->fields[i]].weight;
         }
     }
     known->score = 0;
@@ -240,7 +238,9 @@ static double distance_of(const struct scoring *scoring, const uint32_t words[2]
         for (size_t at = 0; at < run.count; at++) {
             position++;
             for (int i = 0; i < 2; i++) {
-                if (counts[i] && word_test_forms(&tests[i], run.cells[at]) != 0) {
+                if (counts[i] &&
+                    word_test_finds(&tests[i],
+                                    (struct cell_run){.cells = run.cells + at, .count = 1})) {
                     last[i] = position;
                     const uint64_t distance = position - last[1 - i];
                     least = last[1 - i] != 0 && distance < least ? distance : least;

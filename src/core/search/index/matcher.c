@@ -1,10 +1,12 @@
 #include "core/search/index/matcher.h"
 
+#include "base/units.h"
 #include "core/search/index/match_plan.h"
 #include "core/search/index/match_row.h"
 
 #define ROW_WORK 3
 #define PAGES_PER_WORK 4
+#define PREFETCHED_TEXT_LINES 5
 
 /* ---- lifecycle ---- */
 
@@ -28,8 +30,8 @@ static void find_conditions(struct matcher *matcher) {
         known->is_negated = !is_root && (matcher->nodes[known->parent].is_negated ||
                                          nodes[known->parent].op == QUERY_NOT);
         if (is_root || matcher->nodes[known->parent].is_conjunction) {
-            known->is_conjunction = nodes[i].op == QUERY_AND;
-            if (!known->is_conjunction) {
+            known->is_conjunction = nodes[i].op == QUERY_AND || nodes[i].op == QUERY_PHRASE;
+            if (nodes[i].op != QUERY_AND) {
                 matcher->conditions[matcher->conditions_count++].node = i;
             }
         }
@@ -143,6 +145,18 @@ static bool passes_conditions(struct matcher *matcher, const struct index_row *r
     return true;
 }
 
+/* Prefetches rows that are about to be checked or scored. Words need more than the row's start. */
+static void prefetch_rows(const struct matcher *matcher, const struct id_page *page,
+                          uint64_t rows) {
+    const size_t lines = matcher->scored_words_count > 0 ? PREFETCHED_TEXT_LINES : 2;
+    for (; rows != 0; rows &= rows - 1) {
+        for (size_t i = 0; i < lines; i++) {
+            __builtin_prefetch((const char *)page->cells[__builtin_ctzll(rows)] +
+                               i * CACHE_LINE_BYTES);
+        }
+    }
+}
+
 /* The arguments and the result of one matcher_next(). */
 struct walk_step {
     uint32_t cursor;
@@ -160,9 +174,7 @@ static void walk_page(struct matcher *matcher, struct walk_step *step) {
     const uint64_t changed = changed_rows(matcher, page, shown);
     const uint64_t candidates = apply_sets(matcher, number, shown) | changed;
     const uint64_t checked = matcher->is_decided ? changed : candidates;
-    for (uint64_t left = checked; left != 0; left &= left - 1) {
-        __builtin_prefetch(page->cells[__builtin_ctzll(left)]);
-    }
+    prefetch_rows(matcher, page, matcher->scored_words_count > 0 ? candidates : checked);
     matcher->work += __builtin_popcountll(candidates) / PAGES_PER_WORK;
     for (uint64_t left = candidates; left != 0; left &= left - 1) {
         const uint32_t cell = (uint32_t)__builtin_ctzll(left);

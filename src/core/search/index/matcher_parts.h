@@ -1,7 +1,7 @@
 /* The structures of a matcher, for the files of this directory.
  *
  * A filter is a conjunction of conditions: the operands of the AND nodes at its root, or else the
- * root. A walk has three phases, each in bounded steps:
+ * root. If a phrase is a condition, so are its words. A walk has three phases, each in bounded steps:
  *
  *   1. Estimate the cost of gathering the rows of each node (match_plan.h).
  *   2. Gather the rows of the cheapest conditions into sets, while that is cheaper than checking.
@@ -30,7 +30,7 @@ enum { MATCH_COUNT_DOCUMENTS, MATCH_COUNT_WEIGHT_PARTS, MATCH_COUNTS_OF_WORDS };
 struct match_node {
     uint32_t parent;     /* NODE_NONE for the root */
     bool is_negated;     /* some ancestor is a NOT */
-    bool is_conjunction; /* an AND whose operands are conditions */
+    bool is_conjunction; /* its operands are conditions */
     bool has_scored_words;
 
     /* From the estimate. */

@@ -102,6 +102,7 @@ struct term *vocabulary_add(struct vocabulary *vocabulary, struct heap *heap, st
     term->rows_count = 0;
     term->id = id_table_add(&vocabulary->by_id, heap, term);
     term->stem = ID_NONE;
+    term->next_word = ID_NONE;
     term->length = (uint32_t)name.text.length;
     term->space = name.space;
     term->field = field;
@@ -125,8 +126,25 @@ static void free_term(struct vocabulary *vocabulary, struct heap *heap, struct t
     heap_free(heap, term, term_bytes(term->length));
 }
 
+/* Takes a word out of its stem's list, or a stem away from its words. */
+static void unlink_stem(const struct vocabulary *vocabulary, const struct term *term) {
+    if (term->stem != ID_NONE) {
+        struct term *previous = vocabulary_term(vocabulary, term->stem);
+        while (previous->next_word != term->id) {
+            previous = vocabulary_term(vocabulary, previous->next_word);
+        }
+        previous->next_word = term->next_word;
+    }
+    for (uint32_t id = term->space == SPACE_STEMS ? term->next_word : ID_NONE; id != ID_NONE;) {
+        struct term *word = vocabulary_term(vocabulary, id);
+        word->stem = ID_NONE;
+        id = word->next_word;
+    }
+}
+
 void vocabulary_remove(struct vocabulary *vocabulary, struct heap *heap, struct term *term) {
     ASSERT(term->rows_count == 0);
+    unlink_stem(vocabulary, term);
     const struct term_name name = name_of(term);
     if (name.space != SPACE_STEMS) {
         const uint64_t rank = vocabulary_rank(vocabulary, name);

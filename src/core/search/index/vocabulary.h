@@ -27,6 +27,8 @@ struct term {
     uint32_t rows_count;
     uint32_t id;
     uint32_t stem; /* the ID of a word's stem, or ID_NONE */
+    /* A stem's first word, or the next word with the same stem, or ID_NONE. */
+    uint32_t next_word;
     uint32_t length;
     uint16_t space;
     /* The only field in which the term has ever occurred, or TERM_MANY_FIELDS. */
@@ -61,7 +63,14 @@ struct term *vocabulary_find(const struct vocabulary *vocabulary, struct term_na
 /* Creates a term without rows. */
 struct term *vocabulary_add(struct vocabulary *vocabulary, struct heap *heap, struct term_name name,
                             uint16_t field);
-/* Frees a term without rows. */
+/* Gives a new word its stem. */
+static inline void term_link_stem(struct term *word, struct term *stem) {
+    word->stem = stem->id;
+    word->next_word = stem->next_word;
+    stem->next_word = word->id;
+}
+
+/* Frees a term without rows. The words of a stem lose their stem, and must be freed next. */
 void vocabulary_remove(struct vocabulary *vocabulary, struct heap *heap, struct term *term);
 
 /* ---- the order of terms: ranks in `ordered` ---- */
