@@ -4,7 +4,7 @@
  * backslash makes the next byte part of the word. Stems are those of Snowball's English stemmer.
  *
  * A result points into the input or into the analyzer, and is valid until the same function is
- * called again. One thread at a time.
+ * called again. A stem is valid until the next stem is requested. One thread at a time.
  */
 #ifndef TARN_SEARCH_ANALYZER_H
 #define TARN_SEARCH_ANALYZER_H

@@ -71,7 +71,7 @@ struct vector_clause {
     uint16_t field;
     const float *vector; /* with the field's dimensions */
     uint64_t neighbors;  /* KNN */
-    double radius;       /* RANGE */
+    double radius;       /* RANGE; rounded to a float */
     struct span alias;   /* the name of the distance in results; empty: it is not returned */
 };
 

@@ -264,6 +264,8 @@ bool query_parse_vector_range(struct query_parser *parser, struct span field_nam
         return syntax_error(lexer->error, QUERY_ERROR "negative radius (%g) given in a range query",
                             *radius);
     }
+    /* Distances are floats. So a radius that is copied from a result includes that result. */
+    *radius = (float)*radius;
     lexer_seek(lexer, offset);
     return parse_vector(parser) && lexer_expect(lexer, ']');
 }

@@ -458,6 +458,23 @@ START_TEST(query_has_one_vector_clause_above_its_filter) {
 }
 END_TEST
 
+START_TEST(query_radius_includes_the_distance_that_a_result_shows) {
+    static const float vector[] = {1, 2};
+    const struct span parameters[] = {SPAN_LITERAL("B"), span_of(vector, sizeof(vector))};
+    struct index_definition *definition = define(SCHEMA);
+    struct buffer error = BUFFER_EMPTY;
+    struct query *query =
+        parse((struct query_source){.text = span_of_string("@v:[VECTOR_RANGE 0.292893230915 $B]"),
+                                    .parameters = parameters,
+                                    .parameters_count = 1,
+                                    .dialect = 2},
+              definition, &error);
+    ck_assert(query->vector.radius == 0.292893230915F);
+    query_free(query);
+    index_definition_release(definition);
+}
+END_TEST
+
 START_TEST(query_errors_name_unsupported_features) {
     static const struct example examples[] = {
         {"x %y%", "!Fuzzy matching (%) is not supported (at offset 2 of the query)"},
@@ -529,6 +546,7 @@ int main(void) {
         query_means_what_it_says_where_redisearch_does_not,
         query_takes_parameters_and_quoted_strings_as_data,
         query_has_one_vector_clause_above_its_filter,
+        query_radius_includes_the_distance_that_a_result_shows,
         query_errors_name_unsupported_features,
         query_has_limits,
     };
