@@ -154,8 +154,11 @@ static void check_pipeline(const struct index_definition *definition, struct spa
         parsing = pipeline_parse_step(pipeline, args, count, &at, &error);
         ASSERT(at <= count);
     }
-    const bool is_valid = parsing != PIPELINE_INVALID &&
-                          pipeline_end_parsing(pipeline, definition, span_of_string("d"), &error);
+    const bool is_valid =
+        parsing != PIPELINE_INVALID &&
+        pipeline_end_parsing(
+            pipeline, definition,
+            &(struct vector_clause){.kind = VECTOR_CLAUSE_KNN, .alias = SPAN_LITERAL("d")}, &error);
     check_outcome(is_valid, &error);
     if (is_valid) {
         run_pipeline(pipeline);

@@ -1,11 +1,10 @@
 #include "core/search/aggregate/expression.h"
 
 #include "base/memory.h"
+#include "core/search/syntax/syntax_error.h"
 
 #include <ctype.h>
 #include <math.h>
-
-#define QUOTED_BYTES_MAX 40
 
 enum opcode {
     OP_LITERAL,
@@ -75,16 +74,11 @@ static struct span rest_of(struct parser *parser) {
     return span_of(parser->text.bytes + parser->at, parser->text.length - parser->at);
 }
 
-static int quoted_length(struct span text) {
-    return text.length < QUOTED_BYTES_MAX ? (int)text.length : QUOTED_BYTES_MAX;
-}
-
 /* Reports a syntax error at the current position. Always returns false. */
 static bool fail(struct parser *parser) {
     const struct span rest = rest_of(parser);
-    buffer_format(parser->error, "Syntax error at offset %zu near '%.*s'", parser->at,
-                  quoted_length(rest), rest.bytes);
-    return false;
+    return syntax_error(parser->error, "Syntax error at offset %zu near '%.*s'", parser->at,
+                        SYNTAX_SHOWN(rest));
 }
 
 /* Takes the token if it is next. */
@@ -151,9 +145,8 @@ static bool parse_string(struct parser *parser) {
 /* Parses the arguments of a function, after the opening parenthesis. */
 static bool parse_call(struct parser *parser, struct span name) {
     if (!span_is(name, "exists")) {
-        buffer_format(parser->error, "The function '%.*s' is not supported in FILTER",
-                      quoted_length(name), name.bytes);
-        return false;
+        return syntax_error(parser->error, "The function '%.*s' is not supported in FILTER",
+                            SYNTAX_SHOWN(name));
     }
     return (take(parser, "@") || fail(parser)) && parse_column(parser, OP_EXISTS) &&
            (take(parser, ")") || fail(parser));
@@ -184,9 +177,9 @@ static bool parse_operand(struct parser *parser) {
 
 static bool push_waiting(struct parser *parser, enum opcode opcode) {
     if (parser->waiting_count == EXPRESSION_NESTING_MAX) {
-        buffer_format(parser->error, "The FILTER expression is nested more than %d levels deep",
-                      EXPRESSION_NESTING_MAX);
-        return false;
+        return syntax_error(parser->error,
+                            "The FILTER expression is nested more than %d levels deep",
+                            EXPRESSION_NESTING_MAX);
     }
     parser->waiting[parser->waiting_count++] = opcode;
     return true;
@@ -255,10 +248,6 @@ static bool parse(struct parser *parser) {
 
 struct expression *expression_parse(struct span text, struct column_finder finder,
                                     struct buffer *error) {
-    if (text.length > EXPRESSION_BYTES_MAX) {
-        buffer_format(error, "The FILTER expression exceeds %zu bytes", EXPRESSION_BYTES_MAX);
-        return NULL;
-    }
     struct expression *expression = memory_alloc_zeroed(sizeof(*expression) + text.length);
     struct parser parser = {
         .expression = expression, .text = text, .finder = finder, .error = error};

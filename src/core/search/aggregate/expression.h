@@ -10,7 +10,6 @@
 
 #include "core/search/aggregate/property.h"
 
-#define EXPRESSION_BYTES_MAX ((size_t)1024 * 1024)
 /* The most operators that may wait for their operands at once. */
 #define EXPRESSION_NESTING_MAX 128
 

@@ -70,9 +70,9 @@ static struct stage stage_of(const struct stage_plan *plan) {
 }
 
 bool pipeline_end_parsing(struct pipeline *pipeline, const struct index_definition *definition,
-                          struct span distance_alias, struct buffer *error) {
+                          const struct vector_clause *vector, struct buffer *error) {
     struct plan *plan = &pipeline->plan;
-    if (!plan_resolve(plan, definition, distance_alias, error)) {
+    if (!plan_resolve(plan, definition, vector, error)) {
         return false;
     }
     pipeline->stages = memory_alloc(plan->stages_count * sizeof(*pipeline->stages));
@@ -235,7 +235,8 @@ static void reply_row(struct pipeline *pipeline, const struct columns *columns,
     for (uint32_t i = 0; i < columns->count; i++) {
         if (!is_group && pipeline->plan.inputs[i].is_all) {
             count += reply_packed(reply, columns, row, row->values[i].text);
-        } else if (is_group || row->values[i].type != PROPERTY_NULL) {
+        } else if (is_group ||
+                   (row->values[i].type != PROPERTY_NULL && columns->names[i].length != 0)) {
             reply_bulk(reply, columns->names[i]);
             property_reply(reply, &row->values[i]);
             count++;
@@ -251,14 +252,19 @@ static void reply_row(struct pipeline *pipeline, const struct columns *columns,
 
 /* Passes a row of the current stage to the next stage, or to the reply. Returns the work. */
 static int64_t pass_row(struct pipeline *pipeline, const struct row *row) {
-    struct stage *stage = &pipeline->stages[pipeline->current];
-    if (pipeline->current + 1 < pipeline->plan.stages_count) {
-        stage_add(stage + 1, row);
-        return stage[1].row_work;
+    const bool is_last = pipeline->current + 1 == pipeline->plan.stages_count;
+    struct stage *target = &pipeline->stages[pipeline->current + !is_last];
+    const struct columns *columns = target->plan->columns;
+    if (is_last) {
+        reply_row(pipeline, columns, row);
+    } else {
+        stage_add(target, row);
     }
-    const size_t before = reply_bytes(&pipeline->results);
-    reply_row(pipeline, stage->plan->columns, row);
-    return stage->row_work + (int64_t)((reply_bytes(&pipeline->results) - before) / BYTES_PER_WORK);
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < columns->count; i++) {
+        bytes += row->values[i].text.length;
+    }
+    return target->row_work + (int64_t)(bytes / BYTES_PER_WORK);
 }
 
 /* Passes on the current stage's next row. Returns false at the end of the stage. */
@@ -287,7 +293,7 @@ static bool advance_stage(struct pipeline *pipeline, int64_t *work_left) {
 
 bool pipeline_finish(struct pipeline *pipeline, int protocol, int64_t *work_left) {
     pipeline->results.protocol = protocol;
-    while (pipeline->current<pipeline->plan.stages_count && * work_left> 0) {
+    while (*work_left > 0 && pipeline->current < pipeline->plan.stages_count) {
         if (!advance_stage(pipeline, work_left)) {
             pipeline->current++;
         }

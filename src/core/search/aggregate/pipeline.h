@@ -12,7 +12,7 @@
 #define TARN_SEARCH_PIPELINE_H
 
 #include "core/search/aggregate/property.h"
-#include "core/search/syntax/index_definition.h"
+#include "core/search/syntax/query.h"
 
 struct pipeline;
 
@@ -21,6 +21,7 @@ struct pipeline_input {
     /* Without "@": a field's name, a distance's alias, "__key", a hash field or a JSON path. */
     struct span source;
     bool is_all; /* LOAD *: the value is the text that pipeline_pack_field() makes of all fields */
+    bool is_sort_text; /* of a SORTABLE field, as the index has it: usually case folded */
 };
 
 enum pipeline_parsing { PIPELINE_PARSED, PIPELINE_NO_STEP, PIPELINE_INVALID };
@@ -32,9 +33,9 @@ void pipeline_free(struct pipeline *pipeline);
  * what it keeps. PIPELINE_INVALID appends the text of an error reply. */
 enum pipeline_parsing pipeline_parse_step(struct pipeline *pipeline, const struct span *args,
                                           uint32_t args_count, uint32_t *at, struct buffer *error);
-/* Resolves the names in the steps. `distance_alias` may be empty. Returns false after an error. */
+/* Resolves the names in the steps. `vector` is the query's clause. Returns false after an error. */
 bool pipeline_end_parsing(struct pipeline *pipeline, const struct index_definition *definition,
-                          struct span distance_alias, struct buffer *error);
+                          const struct vector_clause *vector, struct buffer *error);
 const struct pipeline_input *pipeline_inputs(const struct pipeline *pipeline, size_t *count);
 
 void pipeline_pack_field(struct buffer *all, struct span name, struct span value);

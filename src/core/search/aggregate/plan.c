@@ -3,12 +3,10 @@
 #include "core/search/aggregate/plan.h"
 
 #include "base/memory.h"
+#include "core/search/syntax/syntax_error.h"
 
 #include <ctype.h>
 
-#define QUOTED_BYTES_MAX 128
-#define QUOTED(text)                                                                               \
-    (int)((text).length < QUOTED_BYTES_MAX ? (text).length : QUOTED_BYTES_MAX), (text).bytes
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
 static const struct {
@@ -170,41 +168,40 @@ static bool find_name(const struct columns *columns, struct span name, uint32_t 
 static bool add_column(struct resolver *resolver, struct span name) {
     struct columns *columns = resolver->columns;
     if (columns->count == PLAN_COLUMNS_MAX) {
-        buffer_format(resolver->error, "A row has more than %d properties", PLAN_COLUMNS_MAX);
-        return false;
+        return syntax_error(resolver->error, "A row has more than %d properties", PLAN_COLUMNS_MAX);
     }
     columns->names = memory_realloc(columns->names, (columns->count + 1) * sizeof(name));
     columns->names[columns->count++] = keep(resolver->plan, name);
     return true;
 }
 
-/* Adds a column that is read from the documents, unless there is one with this name. */
+/* Adds a column that is read from the documents. */
 static bool add_input(struct resolver *resolver, struct span name, struct pipeline_input input) {
     struct plan *plan = resolver->plan;
-    uint32_t column;
-    if (find_name(resolver->columns, name, &column)) {
-        return true;
-    }
+    const uint32_t column = resolver->columns->count;
     plan->inputs = memory_realloc(plan->inputs, (column + 1) * sizeof(input));
     input.source = keep(plan, input.source);
     plan->inputs[column] = input;
     return add_column(resolver, name);
 }
 
-/* Finds a column. A field of the index is loaded when a step first names it. */
+/* Finds a column. A field of the index is loaded when a step first names it. As in RediSearch, a
+ * SORTABLE field of a hash is then taken from the index, and so sorts and groups without case. */
 static bool find_column(void *context, struct span name, uint32_t *column, struct buffer *error) {
     struct resolver *resolver = context;
     name = without_at_sign(name);
     if (name.length != 0 && find_name(resolver->columns, name, column)) {
         return true;
     }
-    if (name.length != 0 && !resolver->is_grouped &&
-        (resolver->loads_all || index_definition_field(resolver->definition, name) != NULL)) {
-        return add_input(resolver, name, (struct pipeline_input){.source = name});
+    const struct index_field *field = index_definition_field(resolver->definition, name);
+    if (name.length != 0 && !resolver->is_grouped && (resolver->loads_all || field != NULL)) {
+        const bool is_sort_text = !resolver->loads_all && !resolver->definition->is_on_json &&
+                                  field->is_sortable && field->type != INDEX_NUMERIC;
+        return add_input(resolver, name,
+                         (struct pipeline_input){.source = name, .is_sort_text = is_sort_text});
     }
-    buffer_format(error, "Property `%.*s` not loaded nor in %s", QUOTED(name),
-                  resolver->is_grouped ? "pipeline" : "schema");
-    return false;
+    return syntax_error(error, "Property `%.*s` not loaded nor in %s", SYNTAX_SHOWN(name),
+                        resolver->is_grouped ? "pipeline" : "schema");
 }
 
 /* ---- the second pass: stages ---- */
@@ -226,26 +223,47 @@ static struct stage_plan *open_stage(struct resolver *resolver) {
                                                                             : resolver->stage;
 }
 
+/* LOAD * gives the documents' own values to all steps, also to earlier ones. */
+static bool load_all(struct resolver *resolver) {
+    if (resolver->loads_all) {
+        return true;
+    }
+    resolver->loads_all = true;
+    for (uint32_t i = 0; i < resolver->columns->count; i++) {
+        resolver->plan->inputs[i].is_sort_text = false;
+    }
+    return add_input(resolver, span_of("", 0), (struct pipeline_input){.is_all = true});
+}
+
+/* The first column with a name stays, unless it has a sort text. That remains only for the earlier
+ * steps. */
+static bool load_one(struct resolver *resolver, struct span name, struct pipeline_input input) {
+    uint32_t column;
+    if (find_name(resolver->columns, name, &column)) {
+        if (!resolver->plan->inputs[column].is_sort_text) {
+            return true;
+        }
+        resolver->columns->names[column].length = 0;
+    }
+    return add_input(resolver, name, input);
+}
+
 static bool resolve_load(struct resolver *resolver, struct arguments *rest) {
     if (resolver->is_grouped) {
-        buffer_append_string(resolver->error,
-                             "LOAD cannot be applied after projectors or reducers");
-        return false;
+        return syntax_error(resolver->error, "LOAD cannot be applied after projectors or reducers");
     }
     if (take_keyword(rest, "*")) {
-        resolver->loads_all = true;
-        return add_input(resolver, span_of("", 0), (struct pipeline_input){.is_all = true});
+        return load_all(resolver);
     }
     struct arguments list = {0};
     take_list(rest, &list);
     for (struct span source; take_text(&list, &source);) {
         struct span name = source = without_at_sign(source);
         if ((take_keyword(&list, "AS") && !take_text(&list, &name)) || name.length == 0) {
-            buffer_append_string(resolver->error,
-                                 "LOAD path AS name - must be accompanied with NAME");
-            return false;
+            return syntax_error(resolver->error,
+                                "LOAD path AS name - must be accompanied with NAME");
         }
-        if (!add_input(resolver, name, (struct pipeline_input){.source = source})) {
+        if (!load_one(resolver, name, (struct pipeline_input){.source = source})) {
             return false;
         }
     }
@@ -292,16 +310,15 @@ static bool resolve_reducer(struct resolver *resolver, struct arguments *rest,
         row++;
     }
     if (row == COUNT_OF(reducer_rows)) {
-        buffer_format(resolver->error, "The reducer '%.*s' is not supported", QUOTED(function));
-        return false;
+        return syntax_error(resolver->error, "The reducer '%.*s' is not supported",
+                            SYNTAX_SHOWN(function));
     }
     *reducer = (struct reducer){.kind = reducer_rows[row].kind};
     if (count_of(list) != reducer_rows[row].args_count ||
         (reducer->kind == REDUCER_QUANTILE &&
          (!number_parse_double(list.at[1], &reducer->quantile) || reducer->quantile < 0 ||
           reducer->quantile > 1))) {
-        buffer_format(resolver->error, "Bad arguments for %s", reducer_rows[row].name);
-        return false;
+        return syntax_error(resolver->error, "Bad arguments for %s", reducer_rows[row].name);
     }
     return reducer->kind == REDUCER_COUNT ||
            find_column(resolver, list.at[0], &reducer->column, resolver->error);
@@ -316,9 +333,9 @@ static bool name_groups(struct resolver *resolver, const struct span *names, siz
     for (size_t i = 0; i < count; i++) {
         uint32_t column;
         if (names[i].length == 0 || find_name(resolver->columns, names[i], &column)) {
-            buffer_format(resolver->error, "Property `%.*s` is empty or specified more than once",
-                          QUOTED(names[i]));
-            return false;
+            return syntax_error(resolver->error,
+                                "Property `%.*s` is empty or specified more than once",
+                                SYNTAX_SHOWN(names[i]));
         }
         if (!add_column(resolver, names[i])) {
             return false;
@@ -364,9 +381,8 @@ static bool resolve_sort(struct resolver *resolver, struct arguments *rest) {
     take_list(rest, &list);
     for (struct span name; take_text(&list, &name); ordering->keys_count++) {
         if (ordering->keys_count == PLAN_SORT_KEYS_MAX) {
-            buffer_format(resolver->error, "Cannot sort by more than %d fields",
-                          PLAN_SORT_KEYS_MAX);
-            return false;
+            return syntax_error(resolver->error, "Cannot sort by more than %d fields",
+                                PLAN_SORT_KEYS_MAX);
         }
         if (!find_column(resolver, name, &ordering->keys[ordering->keys_count].column,
                          resolver->error)) {
@@ -428,11 +444,15 @@ enum pipeline_parsing plan_add_step(struct plan *plan, const struct span *args, 
         buffer_format(error, "Bad arguments for %s", step->keyword);
         return PIPELINE_INVALID;
     }
-    if (++plan->steps_count > PLAN_STEPS_MAX) {
-        buffer_format(error, "The aggregation has more than %d steps", PLAN_STEPS_MAX);
+    const size_t added = (size_t)(rest.at - (args + *at));
+    for (size_t i = 0; i < added; i++) {
+        plan->args_bytes += args[*at + i].length + 1;
+    }
+    if (++plan->steps_count > PLAN_STEPS_MAX || plan->args_bytes > PLAN_BYTES_MAX) {
+        buffer_format(error, "An aggregation is limited to %d steps with %zu bytes in total",
+                      PLAN_STEPS_MAX, PLAN_BYTES_MAX);
         return PIPELINE_INVALID;
     }
-    const size_t added = (size_t)(rest.at - (args + *at));
     plan->args = memory_realloc(plan->args, (plan->args_count + added) * sizeof(*args));
     for (size_t i = 0; i < added; i++) {
         plan->args[plan->args_count++] = keep(plan, args[(*at)++]);
@@ -440,27 +460,38 @@ enum pipeline_parsing plan_add_step(struct plan *plan, const struct span *args, 
     return PIPELINE_PARSED;
 }
 
+static bool resolve_steps(struct resolver *resolver) {
+    const struct plan *plan = resolver->plan;
+    struct arguments rest = {.at = plan->args, .end = plan->args + plan->args_count};
+    for (const struct step_row *step; (step = take_step(&rest)) != NULL;) {
+        if (!step->resolve(resolver, &rest)) {
+            return false;
+        }
+    }
+    if (resolver->sorted != NULL) {
+        resolver->sorted->end = PLAN_SORTED_ROWS_DEFAULT;
+    }
+    return true;
+}
+
 bool plan_resolve(struct plan *plan, const struct index_definition *definition,
-                  struct span distance_alias, struct buffer *error) {
+                  const struct vector_clause *vector, struct buffer *error) {
     struct resolver resolver = {.plan = plan,
                                 .definition = definition,
                                 .error = error,
                                 .columns = allocate(plan, sizeof(struct columns))};
     begin_stage(&resolver);
-    if (distance_alias.length != 0) {
-        add_input(&resolver, distance_alias, (struct pipeline_input){.source = distance_alias});
+    if (vector->alias.length != 0) {
+        add_input(&resolver, vector->alias, (struct pipeline_input){.source = vector->alias});
     }
-    if (plan->args_count == 0) {
-        return true;
+    if (plan->args_count != 0 && !resolve_steps(&resolver)) {
+        return false;
     }
-    struct arguments rest = {.at = plan->args, .end = plan->args + plan->args_count};
-    for (const struct step_row *step; (step = take_step(&rest)) != NULL;) {
-        if (!step->resolve(&resolver, &rest)) {
-            return false;
-        }
-    }
-    if (resolver.sorted != NULL) {
-        resolver.sorted->end = PLAN_SORTED_ROWS_DEFAULT;
+    /* Without SORTBY, the nearest neighbors come first. Their distance is the first column. */
+    struct ordering_plan *first = &plan->stages[0]->ordering;
+    if (vector->kind == VECTOR_CLAUSE_KNN && first->keys_count == 0) {
+        ASSERT(vector->alias.length != 0);
+        first->keys[first->keys_count++].column = 0;
     }
     return true;
 }

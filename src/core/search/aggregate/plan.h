@@ -11,6 +11,8 @@
 #include "core/search/aggregate/pipeline.h"
 
 #define PLAN_STEPS_MAX 64
+/* The limit for the arguments of all steps together, each with one byte for its separator. */
+#define PLAN_BYTES_MAX ((size_t)1024 * 1024)
 #define PLAN_COLUMNS_MAX 1024
 #define PLAN_SORT_KEYS_MAX 8
 /* The number of rows that SORTBY keeps without MAX or LIMIT, as in RediSearch. */
@@ -52,7 +54,7 @@ struct ordering_plan {
 };
 
 struct columns {
-    struct span *names;
+    struct span *names; /* empty for LOAD *, and for a column that a later LOAD has replaced */
     uint32_t count;
 };
 
@@ -68,6 +70,7 @@ struct stage_plan {
 struct plan {
     struct span *args; /* copies of the arguments of all steps */
     uint32_t args_count;
+    size_t args_bytes;
     uint32_t steps_count;
     struct buffer allocations; /* the addresses of everything that the plan owns */
     /* These are set by plan_resolve(). */
@@ -82,6 +85,6 @@ void plan_clear(struct plan *plan);
 enum pipeline_parsing plan_add_step(struct plan *plan, const struct span *args, uint32_t args_count,
                                     uint32_t *at, struct buffer *error);
 bool plan_resolve(struct plan *plan, const struct index_definition *definition,
-                  struct span distance_alias, struct buffer *error);
+                  const struct vector_clause *vector, struct buffer *error);
 
 #endif

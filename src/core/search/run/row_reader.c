@@ -107,18 +107,22 @@ static struct property read_number(struct row_reader *reader, uint16_t field) {
                : (struct property){0};
 }
 
+static struct property read_sort_text(const struct row_reader *reader, uint16_t field) {
+    struct span text;
+    return search_row_sort_text(reader->source.index, reader->row, field, &text)
+               ? property_of_text(text)
+               : (struct property){0};
+}
+
 struct property row_reader_sort_value(struct row_reader *reader) {
     const struct value_selector *selector = &reader->request->sort_value;
-    struct span text;
     if (selector->kind == SELECT_NUMBER) {
         return read_number(reader, selector->field);
     }
     if (selector->kind == SELECT_VALUE) {
         return show(reader, selector, false, &reader->sort_text);
     }
-    return search_row_sort_text(reader->source.index, reader->row, selector->field, &text)
-               ? property_of_text(text)
-               : (struct property){0};
+    return read_sort_text(reader, selector->field);
 }
 
 /* ---- content ---- */
@@ -169,6 +173,8 @@ static struct property read_selected(struct row_reader *reader,
         return property_of_number(rank->distance);
     case SELECT_NUMBER:
         return read_number(reader, selector->field);
+    case SELECT_SORT_TEXT:
+        return read_sort_text(reader, selector->field);
     case SELECT_VALUE:
         return show(reader, selector, reader->request->shows_all_matches, &reader->text);
     case SELECT_ALL:

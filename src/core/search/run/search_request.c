@@ -227,6 +227,7 @@ static const struct {
     {"WITHCOUNT", parse_no_effect, false},
     {"WITHOUTCOUNT", parse_no_effect, false},
     {.name = "ADDSCORES"},
+    {.name = "APPLY"},
     {.name = "EXPANDER"},
     {.name = "EXPLAINSCORE"},
     {.name = "FILTER"},
@@ -449,7 +450,7 @@ static bool plan_documents(struct options *options) {
 
 static bool plan_aggregate(const struct options *options) {
     struct search_request *request = options->request;
-    if (!pipeline_end_parsing(request->pipeline, request->definition, request->query->vector.alias,
+    if (!pipeline_end_parsing(request->pipeline, request->definition, &request->query->vector,
                               options->error)) {
         return false;
     }
@@ -461,6 +462,9 @@ static bool plan_aggregate(const struct options *options) {
     for (size_t i = 0; i < count; i++) {
         request->selectors[i] = inputs[i].is_all ? (struct value_selector){.kind = SELECT_ALL}
                                                  : select_by_name(request, inputs[i].source);
+        if (inputs[i].is_sort_text) {
+            request->selectors[i].kind = SELECT_SORT_TEXT;
+        }
     }
     return true;
 }

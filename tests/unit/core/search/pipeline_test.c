@@ -2,6 +2,7 @@
 #include "core/search/aggregate/pipeline.h"
 
 #include "base/random.h"
+#include "core/search/aggregate/plan.h"
 #include "tests/unit/unit.h"
 
 #include <stdio.h>
@@ -20,6 +21,7 @@ static const struct sample samples[] = {
 };
 
 static struct index_definition *definition;
+static struct vector_clause vector;
 static struct buffer text;
 
 static const char *terminated(struct buffer *buffer) {
@@ -48,8 +50,7 @@ static struct pipeline *parse(const char *steps) {
     for (uint32_t at = 0; at < count && state == PIPELINE_PARSED;) {
         state = pipeline_parse_step(pipeline, args, count, &at, &text);
     }
-    if (state != PIPELINE_PARSED ||
-        !pipeline_end_parsing(pipeline, definition, span_of("", 0), &text)) {
+    if (state != PIPELINE_PARSED || !pipeline_end_parsing(pipeline, definition, &vector, &text)) {
         pipeline_free(pipeline);
         return NULL;
     }
@@ -63,10 +64,13 @@ static void add(struct pipeline *pipeline, size_t number, const struct sample *s
     size_t count;
     const struct pipeline_input *inputs = pipeline_inputs(pipeline, &count);
     for (size_t i = 0; i < count; i++) {
-        if (span_is(inputs[i].source, "price")) {
+        if (span_is(inputs[i].source, "price") || span_equal(inputs[i].source, vector.alias)) {
             values[i] = property_of_number(sample->price);
         } else if (span_is(inputs[i].source, "__key")) {
             values[i] = property_of_text(key_span);
+        } else if (span_is(inputs[i].source, "size")) {
+            const char *const sizes[2][2] = {{"small", "XL"}, {"small", "xl"}};
+            values[i] = property_of_text(span_of_string(sizes[inputs[i].is_sort_text][number % 2]));
         } else if (span_is(inputs[i].source, "color") && sample->color != NULL) {
             values[i] = property_of_text(span_of_string(sample->color));
         }
@@ -131,6 +135,34 @@ START_TEST(steps_apply_in_their_order) {
 }
 END_TEST
 
+START_TEST(nearest_neighbors_come_first_without_sortby) {
+    vector = (struct vector_clause){.kind = VECTOR_CLAUSE_KNN, .alias = SPAN_LITERAL("d")};
+    ck_assert_str_eq(run("LOAD 1 __key LIMIT 0 2"), ":6 * d 1.5 __key 0 * d 2.5 __key 2 ");
+    ck_assert_str_eq(run("SORTBY 2 @d DESC MAX 1"), ":6 * d 11 ");
+    vector = (struct vector_clause){0};
+}
+END_TEST
+
+START_TEST(a_sortable_field_has_its_sort_text_until_it_is_loaded) {
+    ck_assert_str_eq(run("SORTBY 2 @size DESC MAX 1"), ":6 * size xl ");
+    ck_assert_str_eq(run("SORTBY 2 @size DESC MAX 1 LOAD 1 @size"), ":6 * size XL ");
+    ck_assert_str_eq(run("LOAD 1 @size SORTBY 2 @size DESC MAX 1"), ":6 * size small ");
+    ck_assert_str_eq(run("SORTBY 1 @size MAX 1 LOAD *"), ":6 * size XL ");
+}
+END_TEST
+
+START_TEST(the_steps_together_have_a_size_limit) {
+    struct buffer steps = BUFFER_EMPTY;
+    buffer_format(&steps, "FILTER %0*d", (int)PLAN_BYTES_MAX / 2, 0);
+    ck_assert_str_eq(run(terminated(&steps)), ":0 ");
+    steps.length--;
+    buffer_format(&steps, " FILTER %0*d", (int)PLAN_BYTES_MAX / 2, 0);
+    ck_assert_str_eq(run(terminated(&steps)),
+                     "An aggregation is limited to 64 steps with 1048576 bytes in total");
+    buffer_free(&steps);
+}
+END_TEST
+
 START_TEST(filters_follow_the_precedence_of_operators) {
     static const struct {
         const char *expression;
@@ -157,7 +189,7 @@ START_TEST(filters_follow_the_precedence_of_operators) {
 END_TEST
 
 START_TEST(an_error_names_its_cause) {
-    ck_assert_str_eq(run("GROUPBY 1 @size"), "Property `size` not loaded nor in schema");
+    ck_assert_str_eq(run("GROUPBY 1 @shape"), "Property `shape` not loaded nor in schema");
     ck_assert_str_eq(run("GROUPBY 0 SORTBY 1 @price"),
                      "Property `price` not loaded nor in pipeline");
     ck_assert_str_eq(run("GROUPBY 0 REDUCE TOLIST 1 @color"),
@@ -224,12 +256,16 @@ int main(void) {
     const TTest *tests[] = {
         reducers_summarize_each_group,
         steps_apply_in_their_order,
+        nearest_neighbors_come_first_without_sortby,
+        a_sortable_field_has_its_sort_text_until_it_is_loaded,
+        the_steps_together_have_a_size_limit,
         filters_follow_the_precedence_of_operators,
         an_error_names_its_cause,
         shards_give_the_result_of_one_server,
     };
     struct span args[ARGS_MAX];
-    index_source_write(&text, args, split("SCHEMA color TAG price NUMERIC", args));
+    index_source_write(&text, args,
+                       split("SCHEMA color TAG price NUMERIC size TAG SORTABLE", args));
     struct buffer error = BUFFER_EMPTY;
     definition = index_definition_parse(span_of_string("shop"), buffer_span(&text), &error);
     const int status = unit_run(unit_suite("pipeline", tests, UNIT_COUNT(tests)));
