@@ -6,87 +6,11 @@
 #include "core/search/aggregate/grouping.h"
 
 #include "base/bytes.h"
-#include "base/hash/hash.h"
 #include "base/memory.h"
 #include "base/varint.h"
+#include "core/search/aggregate/numbering.h"
 
 #include <math.h>
-
-#define NUMBERING_CELLS_MIN 16
-
-/* ---- numbering: gives consecutive numbers to distinct strings ---- */
-
-struct numbering_cell {
-    uint32_t hash;
-    uint32_t number; /* plus 1; 0 in a free cell */
-};
-
-struct numbering {
-    struct buffer bytes;
-    struct buffer ends; /* of each string, as size_t */
-    struct numbering_cell *cells;
-    size_t cells_count; /* a power of two, or 0 */
-    uint32_t count;
-};
-
-static struct span numbered_string(const struct numbering *numbering, uint32_t number) {
-    const size_t *ends = (void *)numbering->ends.bytes;
-    const size_t start = number == 0 ? 0 : ends[number - 1];
-    return start == ends[number] ? span_of("", 0)
-                                 : span_of(numbering->bytes.bytes + start, ends[number] - start);
-}
-
-static void numbering_grow(struct numbering *numbering) {
-    const size_t count =
-        numbering->cells_count == 0 ? NUMBERING_CELLS_MIN : 2 * numbering->cells_count;
-    struct numbering_cell *cells = memory_alloc_zeroed(count * sizeof(*cells));
-    for (size_t i = 0; i < numbering->cells_count; i++) {
-        if (numbering->cells[i].number != 0) {
-            size_t at = numbering->cells[i].hash & (count - 1);
-            while (cells[at].number != 0) {
-                at = (at + 1) & (count - 1);
-            }
-            cells[at] = numbering->cells[i];
-        }
-    }
-    memory_free(numbering->cells);
-    numbering->cells = cells;
-    numbering->cells_count = count;
-}
-
-/* Sets the string's number. Returns whether the string is new. */
-static bool numbering_add(struct numbering *numbering, struct span string, uint32_t *number) {
-    if (numbering->count >= numbering->cells_count / 2) {
-        numbering_grow(numbering);
-    }
-    /* The address is a seed that clients cannot know. No result depends on it. */
-    const uint32_t hash = (uint32_t)hash_bytes(string, (uintptr_t)numbering);
-    const size_t mask = numbering->cells_count - 1;
-    size_t at = hash & mask;
-    for (; numbering->cells[at].number != 0; at = (at + 1) & mask) {
-        *number = numbering->cells[at].number - 1;
-        if (numbering->cells[at].hash == hash &&
-            span_equal(numbered_string(numbering, *number), string)) {
-            return false;
-        }
-    }
-    *number = numbering->count++;
-    numbering->cells[at] = (struct numbering_cell){.hash = hash, .number = numbering->count};
-    buffer_append_span(&numbering->bytes, string);
-    buffer_append(&numbering->ends, &numbering->bytes.length, sizeof(size_t));
-    return true;
-}
-
-static size_t numbering_bytes(const struct numbering *numbering) {
-    return numbering->bytes.capacity + numbering->ends.capacity +
-           numbering->cells_count * sizeof(*numbering->cells);
-}
-
-static void numbering_free(struct numbering *numbering) {
-    buffer_free(&numbering->bytes);
-    buffer_free(&numbering->ends);
-    memory_free(numbering->cells);
-}
 
 /* ---- reducers ---- */
 
@@ -324,7 +248,7 @@ bool grouping_take(struct grouping *grouping, struct row *row) {
         return false;
     }
     const uint32_t group = (uint32_t)grouping->next++;
-    *row = (struct row){.label = numbered_string(&grouping->labels, group),
+    *row = (struct row){.label = numbering_string(&grouping->labels, group),
                         .values = grouping->values};
     read_label(grouping, row->label);
     for (uint32_t i = 0; i < plan->reducers_count; i++) {
@@ -343,7 +267,7 @@ static void write_text(struct buffer *part, struct span text) {
 
 static void write_group(const struct grouping *grouping, uint32_t group, struct buffer *part) {
     varint_append(part, 0);
-    write_text(part, numbered_string(&grouping->labels, group));
+    write_text(part, numbering_string(&grouping->labels, group));
     for (uint32_t i = 0; i < grouping->plan->reducers_count; i++) {
         const struct reduction *reduction = reduction_of(grouping, group, i);
         const double numbers[] = {reduction->sum.high, reduction->sum.low, reduction->squares.high,
@@ -360,13 +284,13 @@ static void write_group(const struct grouping *grouping, uint32_t group, struct 
 }
 
 static void write_distinct(const struct grouping *grouping, uint32_t number, struct buffer *part) {
-    struct span rest = numbered_string(&grouping->distinct, number);
+    struct span rest = numbering_string(&grouping->distinct, number);
     uint64_t group = 0;
     uint64_t reducer = 0;
     varint_read(&rest, &group);
     varint_read(&rest, &reducer);
     varint_append(part, 1 + reducer);
-    write_text(part, numbered_string(&grouping->labels, (uint32_t)group));
+    write_text(part, numbering_string(&grouping->labels, (uint32_t)group));
     buffer_append_span(part, rest);
 }
 
