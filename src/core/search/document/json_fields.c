@@ -19,7 +19,13 @@ static bool select_matches(struct json_selection *selection, const struct json_v
                            const struct json_path *path) {
     json_selection_init(selection, false, PATH_WORK_LIMIT);
     json_selection_open(selection, root);
-    return json_selection_run(selection, path);
+    bool is_affordable = json_selection_run(selection, path);
+    /* A short path such as $[0,0,0] can repeat a large value, which the caller would copy. */
+    for (size_t i = 0; is_affordable && i < selection->matches.count; i++) {
+        is_affordable = json_selection_spend(
+            selection, json_memory_bytes(&json_selection_at(selection, i)->value));
+    }
+    return is_affordable;
 }
 
 /* ---- vectors ---- */

@@ -2,6 +2,7 @@
  * that results show. */
 #include "core/search/document/document.h"
 
+#include "core/commands/json/json_selection.h"
 #include "core/store/cold/cold_codec.h"
 #include "core/store/hash/shaped_hash.h"
 #include "tests/unit/core/store/cold/cold_fixture.h"
@@ -295,6 +296,25 @@ START_TEST(costly_path_does_not_suit_its_field) {
 END_TEST
 
 /* Half of the numbers are next to the middle between two floats, where a fast conversion errs. */
+START_TEST(path_cannot_repeat_a_large_value_without_limit) {
+    struct reader reader;
+    reader_open(&reader);
+    struct buffer text = BUFFER_EMPTY;
+    buffer_format(&text, "[\"%0100000d\"]", 0);
+    set_json(&reader, buffer_span(&text));
+    ck_assert_uint_gt(strlen(shown(&reader, "$[0,0]", true)), 200000);
+    buffer_clear(&text);
+    for (int i = 0; i < 2 * JSON_WORK_PER_BYTE; i++) {
+        buffer_append_string(&text, i == 0 ? "$[0" : ",0");
+    }
+    buffer_append(&text, "]", sizeof("]"));
+    ck_assert(strcmp(shown(&reader, text.bytes, true), "none") == 0);
+    ck_assert(strcmp(values_of(&reader, INDEX_TEXT, text.bytes), UNSUITABLE) == 0);
+    buffer_free(&text);
+    reader_close(&reader);
+}
+END_TEST
+
 START_TEST(large_json_vector_on_disk_has_correctly_rounded_floats) {
     static float expected[INDEX_DIMENSIONS_MAX / 4];
     struct random random;
@@ -358,6 +378,7 @@ int main(void) {
         expired_fields_and_keys_are_left_out,
         json_matches_become_values_if_they_suit_the_type,
         costly_path_does_not_suit_its_field,
+        path_cannot_repeat_a_large_value_without_limit,
         large_json_vector_on_disk_has_correctly_rounded_floats,
         json_results_show_the_first_match_or_all,
     };
