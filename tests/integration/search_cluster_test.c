@@ -250,6 +250,11 @@ static void check_migration_and_failover(struct world *world) {
     migrate_under_searches(world, FIRST, "14000 16383");
     expect_all_ports(world, "PING");
     barrier_cluster(nodes, NODES);
+    /* No search has run on the replica, but its index has the documents that have arrived. */
+    char documents[64];
+    snprintf(documents, sizeof(documents), "search_total_num_docs_in_indexes:%.8s\r",
+             node_ask(&nodes[FIRST], "DBSIZE").bytes + 1);
+    node_expect_soon(&nodes[REPLICA], documents, "INFO search");
     server_kill(&nodes[FIRST]);
     nodes[FIRST].pid = 0;
     node_expect_soon(&nodes[REPLICA], "[master", "ROLE");

@@ -45,6 +45,7 @@ struct trial {
     redisContext *client;
     const char *before; /* a request that precedes each command and each MULTI, or NULL */
     bool holds_writes;  /* so only other commands are sent */
+    bool forwards_searches;
     const char *const *left_out;
     size_t allowed;
     size_t refused;
@@ -165,7 +166,8 @@ static void compare_rows(struct trial *trial, const redisReply *rows) {
         if (row->element[SUBCOMMANDS]->elements > 0) {
             compare_rows(trial, row->element[SUBCOMMANDS]);
         } else if (is_listed(not_compared, name) || is_listed(trial->left_out, name) ||
-                   (trial->holds_writes && may_write(row))) {
+                   (trial->holds_writes && may_write(row)) ||
+                   (trial->forwards_searches && strncmp(name, "ft.", strlen("ft.")) == 0)) {
             continue;
         } else if (has_flag(row, "no_multi")) {
             ck_assert_msg(try_request(trial, line, true).is_aborted, "%s has run in MULTI", line);
@@ -189,6 +191,7 @@ struct state {
     const char *reply; /* ... by this part of its reply */
     const char *before;
     bool holds_writes;
+    bool forwards_searches; /* the node lacks slot 16383, so it redirects FT commands in MULTI */
     const char *const *left_out; /* commands that would end the state, or wait for its end */
 };
 
@@ -213,6 +216,7 @@ static void prove(const struct server *server, const redisReply *table, struct s
     struct trial trial = {.client = server_connect(server),
                           .before = state.before,
                           .holds_writes = state.holds_writes,
+                          .forwards_searches = state.forwards_searches,
                           .left_out = state.left_out};
     compare_rows(&trial, table);
     for (size_t i = 0; requests[i] != NULL && !state.holds_writes; i++) {
@@ -636,9 +640,13 @@ START_TEST(nodes_between_which_a_slot_migrates) {
     tell_with_id(&nodes[1], "CLUSTER SETSLOT " SLOT_OF_X " IMPORTING", &nodes[0]);
     tell_with_id(&nodes[0], "CLUSTER SETSLOT " SLOT_OF_X " MIGRATING", &nodes[1]);
     prove_in_cluster(&nodes[0], table, (struct state){.probe = "GET x", .reply = "-ASK"});
-    prove_in_cluster(&nodes[1], table, (struct state){.probe = "GET x", .reply = "-MOVED"});
-    prove_in_cluster(&nodes[1], table,
-                     (struct state){.before = "ASKING", .probe = "GET {x}y", .reply = "nil"});
+    prove_in_cluster(
+        &nodes[1], table,
+        (struct state){.probe = "GET x", .reply = "-MOVED", .forwards_searches = true});
+    prove_in_cluster(
+        &nodes[1], table,
+        (struct state){
+            .before = "ASKING", .probe = "GET {x}y", .reply = "nil", .forwards_searches = true});
     redisContext *client = server_connect(&nodes[1]);
     EXPECT(client, "+OK", "ASKING");
     EXPECT(client, "+OK", "MULTI");
@@ -658,9 +666,13 @@ START_TEST(a_replica_of_a_cluster) {
     redisReply *table = read_table(&nodes[0]);
     tell_with_id(&nodes[1], "CLUSTER REPLICATE", &nodes[0]);
     server_expect_log(&nodes[0], "In sync with this primary: 1 replicas.");
-    prove_in_cluster(&nodes[1], table,
-                     (struct state){.before = "READONLY", .probe = "GET x", .reply = "nil"});
-    prove_in_cluster(&nodes[1], table, (struct state){.probe = "GET x", .reply = "-MOVED"});
+    prove_in_cluster(
+        &nodes[1], table,
+        (struct state){
+            .before = "READONLY", .probe = "GET x", .reply = "nil", .forwards_searches = true});
+    prove_in_cluster(
+        &nodes[1], table,
+        (struct state){.probe = "GET x", .reply = "-MOVED", .forwards_searches = true});
     freeReplyObject(table);
     end_server(&nodes[0]);
     end_server(&nodes[1]);
