@@ -114,6 +114,7 @@ START_TEST(long_search_is_one_command_and_runs_at_once_in_a_transaction) {
     freeReplyObject(large);
 
     EXPECT(client, ":12001", "EVAL return(#redis.call('FT.SEARCH','i','*','LIMIT',0,9999)) 0");
+    EXPECT(client, ":6001", "EVAL return(#redis.call('FT.AGGREGATE','i','*','LOAD',1,'x')) 0");
     EXPECT(client, "+OK", "MULTI");
     EXPECT(client, "+QUEUED", SORTED_SEARCH);
     EXPECT(client, "+QUEUED", "DEL d:999");

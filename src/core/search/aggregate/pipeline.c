@@ -298,8 +298,11 @@ bool pipeline_finish(struct pipeline *pipeline, int protocol, int64_t *work_left
             pipeline->current++;
         }
     }
+    if (pipeline->current == pipeline->plan.stages_count) {
+        return true; /* A script gets here in one call, and cannot parse a sealed reply. */
+    }
     reply_seal(&pipeline->results, 0, SEALED_BYTES_MIN);
-    return pipeline->current == pipeline->plan.stages_count;
+    return false;
 }
 
 void pipeline_reply(const struct pipeline *pipeline, struct reply *reply) {
