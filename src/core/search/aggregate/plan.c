@@ -102,6 +102,14 @@ static bool take_list(struct arguments *rest, struct arguments *list) {
     return true;
 }
 
+/* The same for a list that the first pass has accepted. */
+static struct arguments take_checked_list(struct arguments *rest) {
+    struct arguments list;
+    const bool is_valid = take_list(rest, &list);
+    ASSERT(is_valid);
+    return list;
+}
+
 static struct span without_at_sign(struct span name) {
     return name.length != 0 && name.bytes[0] == '@' ? span_of(name.bytes + 1, name.length - 1)
                                                     : name;
@@ -255,8 +263,7 @@ static bool resolve_load(struct resolver *resolver, struct arguments *rest) {
     if (take_keyword(rest, "*")) {
         return load_all(resolver);
     }
-    struct arguments list = {0};
-    take_list(rest, &list);
+    struct arguments list = take_checked_list(rest);
     for (struct span source; take_text(&list, &source);) {
         struct span name = source = without_at_sign(source);
         if ((take_keyword(&list, "AS") && !take_text(&list, &name)) || name.length == 0) {
@@ -301,8 +308,7 @@ static struct span generate_alias(struct plan *plan, struct span function, struc
 static bool resolve_reducer(struct resolver *resolver, struct arguments *rest,
                             struct reducer *reducer, struct span *alias) {
     const struct span function = *rest->at++;
-    struct arguments list = {0};
-    take_list(rest, &list);
+    struct arguments list = take_checked_list(rest);
     *alias =
         take_keyword(rest, "AS") ? *rest->at++ : generate_alias(resolver->plan, function, list);
     size_t row = 0;
@@ -347,8 +353,7 @@ static bool name_groups(struct resolver *resolver, const struct span *names, siz
 static bool resolve_group(struct resolver *resolver, struct arguments *rest) {
     struct stage_plan *stage = open_stage(resolver);
     struct grouping_plan *grouping = &stage->grouping;
-    struct arguments list = {0};
-    take_list(rest, &list);
+    struct arguments list = take_checked_list(rest);
     stage->is_grouping = true;
     grouping->keys = allocate(resolver->plan, count_of(list) * sizeof(*grouping->keys));
     struct buffer names = BUFFER_EMPTY;
@@ -377,8 +382,7 @@ static bool resolve_sort(struct resolver *resolver, struct arguments *rest) {
     struct stage_plan *stage =
         resolver->stage->ordering.keys_count == 0 ? resolver->stage : begin_stage(resolver);
     struct ordering_plan *ordering = &stage->ordering;
-    struct arguments list = {0};
-    take_list(rest, &list);
+    struct arguments list = take_checked_list(rest);
     for (struct span name; take_text(&list, &name); ordering->keys_count++) {
         if (ordering->keys_count == PLAN_SORT_KEYS_MAX) {
             return syntax_error(resolver->error, "Cannot sort by more than %d fields",
