@@ -69,15 +69,16 @@ static void add_vector(struct pairs *pairs, const struct index_field *field) {
 
 /* Lists the flags of a field, and returns their number. */
 static size_t list_flags(const struct index_field *field, const char **flags) {
-    const bool keeps_form =
-        field->keeps_sort_form || field->is_case_sensitive || field->type == INDEX_NUMERIC;
     const struct {
         bool is_set;
         const char *name;
     } rows[FLAGS_MAX] = {
-        {field->is_case_sensitive, "CASESENSITIVE"}, {field->is_sortable, "SORTABLE"},
-        {field->is_sortable && keeps_form, "UNF"},   {field->has_no_stems, "NOSTEM"},
-        {field->is_unsearchable, "NOINDEX"},         {field->has_suffix_trie, "WITHSUFFIXTRIE"},
+        {field->is_case_sensitive, "CASESENSITIVE"},
+        {field->is_sortable, "SORTABLE"},
+        {field->keeps_sort_form, "UNF"},
+        {field->has_no_stems, "NOSTEM"},
+        {field->is_unsearchable, "NOINDEX"},
+        {field->has_suffix_trie, "WITHSUFFIXTRIE"},
     };
     size_t count = 0;
     for (size_t i = 0; i < FLAGS_MAX; i++) {

@@ -519,8 +519,10 @@ static bool parse_field(struct reader *reader) {
     if (!parse_field_type(reader, field) || !parse_field_options(reader, field)) {
         return false;
     }
+    /* As in RediSearch, UNF is implied for every sortable field of a JSON document. */
     field->keeps_sort_form |=
-        field->is_sortable && (field->is_case_sensitive || field->type == INDEX_NUMERIC);
+        field->is_sortable &&
+        (definition->is_on_json || field->is_case_sensitive || field->type == INDEX_NUMERIC);
     return !definition->is_on_json || compile_path(reader, field);
 }
 

@@ -97,6 +97,17 @@ START_TEST(definition_keeps_the_options_of_the_index_and_its_fields) {
 }
 END_TEST
 
+START_TEST(sortable_text_is_case_folded_only_in_hashes) {
+    struct index_definition *hashes = define("SCHEMA t TEXT SORTABLE");
+    struct index_definition *json = define("ON JSON SCHEMA $.t AS t TEXT SORTABLE $.u AS u TEXT");
+    ck_assert(!field_named(hashes, "t")->keeps_sort_form);
+    ck_assert(field_named(json, "t")->keeps_sort_form);
+    ck_assert(!field_named(json, "u")->keeps_sort_form);
+    index_definition_release(hashes);
+    index_definition_release(json);
+}
+END_TEST
+
 START_TEST(definition_tells_field_names_from_options) {
     struct index_definition *definition =
         define("SCHEMA a TEXT weight NUMERIC SORTABLE text TAG separator AS s TEXT");
@@ -534,6 +545,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         definition_keeps_the_options_of_the_index_and_its_fields,
+        sortable_text_is_case_folded_only_in_hashes,
         definition_tells_field_names_from_options,
         definition_errors_name_the_cause,
         definition_has_limits,
