@@ -457,6 +457,7 @@ START_TEST(invalid_or_unsupported_option_is_named) {
         {"FT.SEARCH i @n:[", "-Syntax error"},
         {"FT.SEARCH i w1 _PART x", "_PART is invalid"},
         {"FT.AGGREGATE i * WITHCURSOR", "WITHCURSOR of FT.AGGREGATE is not supported"},
+        {"FT.AGGREGATE i * APPLY 1 AS x", "APPLY of FT.AGGREGATE is not supported"},
         {"FT.AGGREGATE i * RETURN 1 n", "RETURN of FT.AGGREGATE is not supported"},
         {"FT.INFO j", "-Unknown index name"},
     };
