@@ -14,6 +14,10 @@
 #define ROW_WORK 10
 #define WORD_WORK 5
 #define CELLS_PER_WORK 2
+/* A query with more words first notes the row's cells in a signature, which rules out most words. */
+#define FEW_WORDS_MAX 3
+#define SIGNATURE_WORDS 32
+#define WORDS_PER_SCAN 4
 
 static bool is_scored_word(const struct matcher *matcher, uint32_t node) {
     return matcher->query->nodes[node].op == QUERY_WORD && matcher->nodes[node].has_scored_words;
@@ -130,7 +134,27 @@ struct scoring {
     const struct index_row *row;
     enum search_scorer scorer;
     const uint64_t *counts;
+    const uint64_t *signature; /* a bit for each cell's remainder, or NULL */
 };
+
+static bool may_have_term(const struct scoring *scoring, uint32_t id) {
+    return id != ID_NONE && (scoring->signature[id / 64 % SIGNATURE_WORDS] >> id % 64 & 1) != 0;
+}
+
+static bool may_have_word(const struct scoring *scoring, uint32_t node) {
+    struct matcher *matcher = scoring->matcher;
+    if (scoring->signature == NULL || matcher->query->nodes[node].affix != QUERY_WHOLE) {
+        return true;
+    }
+    const uint32_t *terms = match_word_terms(matcher, node);
+    bool may_have = may_have_term(scoring, terms[FORM_WORD]) ||
+                    may_have_term(scoring, terms[FORM_STEM_AS_WORD]);
+    for (uint32_t id = terms[FORM_STEM]; id != ID_NONE && !may_have;) {
+        id = vocabulary_term(&matcher->index->vocabulary, id)->next_word;
+        may_have = may_have_term(scoring, id);
+    }
+    return may_have;
+}
 
 /* Returns the score of a term with this weighted frequency in the row. The counts may be older than
  * the row, so they may lack it. */
@@ -155,6 +179,9 @@ static void score_word(const struct scoring *scoring, uint32_t node) {
     struct match_node *known = &matcher->nodes[node];
     double frequencies[WORD_FORMS] = {0};
     known->matches = false;
+    if (!may_have_word(scoring, node)) {
+        return;
+    }
     for (uint32_t i = 0; i < word->fields_count; i++) {
         const struct word_test test = match_word_test(matcher, node, word->fields[i]);
         const struct cell_run run =
@@ -283,8 +310,9 @@ int64_t matcher_score_work(const struct matcher *matcher, uint32_t row) {
         return 0;
     }
     const int64_t cells = index_row_at(matcher->index, row)->cells_count;
-    return matcher->query->nodes_count +
-           (int64_t)matcher->scored_words_count * (WORD_WORK + cells / CELLS_PER_WORK);
+    const int64_t words = matcher->scored_words_count;
+    const int64_t scans = words <= FEW_WORDS_MAX ? words : FEW_WORDS_MAX + words / WORDS_PER_SCAN;
+    return 2 * (int64_t)matcher->query->nodes_count + scans * (WORD_WORK + cells / CELLS_PER_WORK);
 }
 
 double matcher_score(struct matcher *matcher, uint32_t row, enum search_scorer scorer,
@@ -292,10 +320,19 @@ double matcher_score(struct matcher *matcher, uint32_t row, enum search_scorer s
     if (matcher->scored_words_count == 0) {
         return matcher->definition->score;
     }
-    const struct scoring scoring = {.matcher = matcher,
-                                    .row = index_row_at(matcher->index, row),
-                                    .scorer = scorer,
-                                    .counts = counts};
+    struct scoring scoring = {.matcher = matcher,
+                              .row = index_row_at(matcher->index, row),
+                              .scorer = scorer,
+                              .counts = counts};
+    uint64_t signature[SIGNATURE_WORDS];
+    if (matcher->scored_words_count > FEW_WORDS_MAX) {
+        memset(signature, 0, sizeof(signature));
+        for (uint32_t i = 0; i < scoring.row->cells_count; i++) {
+            const uint32_t cell = scoring.row->cells[i];
+            signature[cell / 64 % SIGNATURE_WORDS] |= UINT64_C(1) << cell % 64;
+        }
+        scoring.signature = signature;
+    }
     match_scored_nodes(&scoring);
     const double score = sum_scores(&scoring) * matcher->definition->score;
     matcher->work = 0;

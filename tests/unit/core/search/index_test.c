@@ -984,6 +984,9 @@ START_TEST(scores_follow_their_formulas_with_any_number_of_stores) {
             {"red|(fox owl)", "d:a", bm25(5, 4, 1, 2 / 3.4), 1},
             {"running", "d:c", 2 * bm25(5, 1, 1, 4 / 3.4), 2},
             {"running", "d:d", bm25(5, 1, 1, 4 / 3.4), 2},
+            {"ant|bee|runs|elk", "d:c", bm25(5, 1, 1, 4 / 3.4), 1},
+            {"ant|bee|runs|elk", "d:d", bm25(5, 1, 1, 4 / 3.4), 2},
+            {"ant|bee|fox|elk", "d:a", bm25(5, 2, 1, 2 / 3.4), 2},
             {"do*", "d:b", bm25(5, 1, 1, 6 / 3.4), 2.0 / 3},
         };
         for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
