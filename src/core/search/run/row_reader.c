@@ -1,7 +1,7 @@
 #include "core/search/run/row_reader.h"
 
 /* Estimates, in the units of core/search/index/search_index.h. */
-#define OPEN_WORK 25
+#define OPEN_WORK 50
 #define DECODE_WORK 300
 #define VALUE_WORK 10
 #define HASH_BYTES_PER_WORK 24

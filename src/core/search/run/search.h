@@ -30,8 +30,8 @@
 /* Does the first run of the call's command, which may be a question for one shard (search_merge.h).
  * The call has all stores, and each of them has an index with this definition. */
 void search_begin(struct call *call, enum search_kind kind, struct index_definition *definition);
-/* Does a later run, for a host that has a state. If the index has been dropped or replaced, the
- * search asks for a run without a state. */
+/* Does a later run, for a host that has a state. If the index has been dropped or replaced, or
+ * the user has gained or lost access to all its keys, the search asks for a run without a state. */
 void search_resume(struct call *call);
 
 #endif

@@ -4,6 +4,7 @@
 #include "core/search/run/search_part.h"
 
 #define HIT_WORK 40
+#define DISCARD_WORK 4
 #define BYTES_PER_WORK 32
 #define SEALED_BYTES_MIN ((size_t)60 * 1024)
 
@@ -150,7 +151,7 @@ bool search_output_write(struct search_output *output, int protocol, int64_t *wo
             write_hit(output, output->hits.items[i], work_left);
         }
         hits_discard(&output->hits, i);
-        *work_left -= 4;
+        *work_left -= DISCARD_WORK;
         if (*work_left <= 0 && output->next < output->hits.count) {
             return false;
         }

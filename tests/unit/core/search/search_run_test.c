@@ -390,6 +390,34 @@ START_TEST(winner_that_is_deleted_at_any_step_is_whole_or_absent) {
 }
 END_TEST
 
+/* Now and then, d:0 gets a new row that the scan has not reached, and maybe another value. */
+static void recreate_winner(struct call_harness *harness, unsigned runs) {
+    if (runs < 200 && random_below(&harness->random, 16) == 0) {
+        change(harness, "DEL d:0");
+        change(harness, "HSET d:%llu n 99", (unsigned long long)random_next(&harness->random));
+        change(harness, "HSET d:0 n %d", (int)random_below(&harness->random, 2));
+    }
+}
+
+START_TEST(key_that_is_created_again_during_the_scan_appears_once) {
+    for (uint64_t seed = 0; seed < 40; seed++) {
+        struct call_harness harness;
+        open_indexed(&harness, 1);
+        random_seed(&harness.random, seed);
+        for (int i = 0; i < 40; i++) {
+            change(&harness, "HSET d:%d n %d", i, 2 * i);
+        }
+        struct buffer reply =
+            run(&harness, &(struct way){.step_work = 1, .between = recreate_winner},
+                "FT.SEARCH i * SORTBY n NOCONTENT LIMIT 0 4");
+        const char *first = strstr(reply.bytes, "d:0\r");
+        ck_assert_msg(first == NULL || strstr(first + 1, "d:0\r") == NULL, "%s", reply.bytes);
+        expect_part(reply, "d:1\r\n$3\r\nd:2\r\n$3\r\nd:3\r\n");
+        call_harness_close(&harness);
+    }
+}
+END_TEST
+
 static void drop_index(struct call_harness *harness, unsigned runs) {
     if (runs == 3) {
         change(harness, "FT.DROPINDEX i");
@@ -520,6 +548,7 @@ int main(void) {
         restricted_user_gets_the_replies_of_a_database_without_the_other_keys,
         page_stays_full_and_true_while_its_winners_change,
         winner_that_is_deleted_at_any_step_is_whole_or_absent,
+        key_that_is_created_again_during_the_scan_appears_once,
         search_begins_again_if_its_index_is_replaced,
         search_that_outgrows_the_memory_of_a_reply_is_refused,
         invalid_or_unsupported_option_is_named,
