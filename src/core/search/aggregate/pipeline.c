@@ -305,14 +305,12 @@ bool pipeline_finish(struct pipeline *pipeline, int protocol, int64_t *work_left
     return false;
 }
 
-void pipeline_reply(const struct pipeline *pipeline, struct reply *reply) {
-    ASSERT(pipeline->current == pipeline->plan.stages_count);
-    ASSERT(reply->protocol == pipeline->results.protocol);
-    const int64_t total = (int64_t)pipeline->stages[pipeline->current - 1].rows_count;
+void pipeline_reply_results(struct reply *reply, const struct reply *results, size_t count,
+                            int64_t total) {
     if (reply->protocol == 2) {
-        reply_array(reply, 1 + pipeline->results_count);
+        reply_array(reply, 1 + count);
         reply_integer(reply, total);
-        reply_append(reply, &pipeline->results);
+        reply_append(reply, results);
         return;
     }
     reply_map(reply, 5);
@@ -321,10 +319,17 @@ void pipeline_reply(const struct pipeline *pipeline, struct reply *reply) {
     reply_status(reply, "format");
     reply_status(reply, "STRING");
     reply_status(reply, "results");
-    reply_array(reply, pipeline->results_count);
-    reply_append(reply, &pipeline->results);
+    reply_array(reply, count);
+    reply_append(reply, results);
     reply_status(reply, "total_results");
     reply_integer(reply, total);
     reply_status(reply, "warning");
     reply_array(reply, 0);
+}
+
+void pipeline_reply(const struct pipeline *pipeline, struct reply *reply) {
+    ASSERT(pipeline->current == pipeline->plan.stages_count);
+    ASSERT(reply->protocol == pipeline->results.protocol);
+    const int64_t total = (int64_t)pipeline->stages[pipeline->current - 1].rows_count;
+    pipeline_reply_results(reply, &pipeline->results, pipeline->results_count, total);
 }

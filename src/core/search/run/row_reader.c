@@ -195,6 +195,11 @@ struct span row_reader_content(struct row_reader *reader, const struct rank *ran
         } else if (value.type != PROPERTY_NULL) {
             write_field(reader, request->selectors[i].name, &value);
         }
+        /* A request can name one large value many times. */
+        if (reader->content.length >= REPLY_UNCHECKED_BYTES &&
+            !reply_has_memory_for(reader->source.call->reply, reader->content.length)) {
+            reader->status = ROW_TOO_LARGE;
+        }
     }
     return buffer_span(&reader->content);
 }

@@ -19,6 +19,7 @@ enum row_status {
     ROW_READ,
     ROW_AWAITED, /* the value is on disk, and the host fetches it for the next run */
     ROW_GONE,
+    ROW_TOO_LARGE, /* its content does not fit in the memory of a reply */
 };
 
 /* A settled index, for the time of one run. */

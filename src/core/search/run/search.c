@@ -81,12 +81,13 @@ static size_t search_bytes(const struct search *search) {
 /* Ends the search with an error if it has outgrown the memory that a reply may have. */
 static bool check_memory(struct search *search) {
     const size_t bytes = search_bytes(search);
-    if (bytes < search->checked_bytes) {
+    const bool is_too_large = search->reader.status == ROW_TOO_LARGE;
+    if (bytes < search->checked_bytes && !is_too_large) {
         return true;
     }
     struct reply *reply = search->call->reply;
     search->checked_bytes = headroom_next_check(bytes);
-    if (!reply_has_memory_for(reply, bytes)) {
+    if (is_too_large || !reply_has_memory_for(reply, bytes)) {
         reply_refuse(reply, reply_mark_here(reply));
         search->phase = PHASE_END;
     }
@@ -450,6 +451,9 @@ static void load_at(struct search *search, size_t i) {
     struct hit **items = search->output.hits.items;
     const bool is_repeated = i != 0 && span_equal(items[i - 1]->rank.key, items[i]->rank.key);
     const enum verdict verdict = is_repeated ? HIT_GONE : load_hit(search, items[i]);
+    if (search->reader.status == ROW_TOO_LARGE) {
+        return; /* check_memory() ends the search. */
+    }
     if (verdict == HIT_AWAITED) {
         search->awaited_count++;
     } else if (verdict == HIT_GONE && !is_repeated && may_drop(search)) {

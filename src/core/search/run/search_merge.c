@@ -1,11 +1,14 @@
 #include "core/search/run/search_merge.h"
 
+#include "base/headroom.h"
 #include "base/memory.h"
 #include "core/search/run/index_report.h"
 #include "core/search/run/search_output.h"
 #include "core/search/run/search_part.h"
 
 #define INVALID_PART "ERR A shard sent an invalid search result. Check the versions of all nodes"
+#define LACKS_MEMORY                                                                               \
+    "OOM The reply is too large for the available memory. Request less data at once"
 
 struct search_merge {
     bool is_for_report; /* FT.INFO */
@@ -138,7 +141,7 @@ static bool add_hits(struct search_output *output, struct span rest) {
     return true;
 }
 
-/* Returns false if the answer is invalid. */
+/* Returns false if the answer is invalid, or does not fit in memory. */
 static bool add_answer(struct search_merge *merge, struct span answer) {
     uint64_t kind;
     struct span source;
@@ -154,6 +157,12 @@ static bool add_answer(struct search_merge *merge, struct span answer) {
         return true;
     }
     if (kind != expected_kind(merge)) {
+        return false;
+    }
+    /* An answer is kept once, and copied once more for the reply. */
+    if (merge->request != NULL &&
+        !headroom_fits(search_output_bytes(&merge->output) + 2 * answer.length)) {
+        buffer_append_string(&merge->error, LACKS_MEMORY);
         return false;
     }
     if (kind == PART_HITS) {

@@ -163,36 +163,17 @@ bool search_output_write(struct search_output *output, int protocol, int64_t *wo
     return request->pipeline == NULL || pipeline_finish(request->pipeline, protocol, work_left);
 }
 
-static void reply_documents(const struct search_output *output, struct reply *reply) {
-    const struct search_request *request = output->request;
-    if (reply->protocol == 2) {
-        reply_array(reply, 1 + output->written_count *
-                                   (1U + request->shows_scores + request->has_content));
-        reply_integer(reply, (int64_t)output->total);
-        reply_append(reply, &output->written);
-        return;
-    }
-    reply_map(reply, 5);
-    reply_status(reply, "attributes");
-    reply_array(reply, 0);
-    reply_status(reply, "format");
-    reply_status(reply, "STRING");
-    reply_status(reply, "results");
-    reply_array(reply, output->written_count);
-    reply_append(reply, &output->written);
-    reply_status(reply, "total_results");
-    reply_integer(reply, (int64_t)output->total);
-    reply_status(reply, "warning");
-    reply_array(reply, 0);
-}
-
 void search_output_reply(const struct search_output *output, struct reply *reply) {
     if (output->is_part) {
         reply_bulk(reply, buffer_span(&output->written.buffer));
     } else if (output->request->pipeline != NULL) {
         pipeline_reply(output->request->pipeline, reply);
     } else {
-        reply_documents(output, reply);
+        const struct search_request *request = output->request;
+        const size_t parts =
+            reply->protocol == 2 ? 1U + request->shows_scores + request->has_content : 1;
+        pipeline_reply_results(reply, &output->written, output->written_count * parts,
+                               (int64_t)output->total);
     }
     (void)reply_is_full(reply);
 }

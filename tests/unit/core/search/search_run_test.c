@@ -390,10 +390,15 @@ START_TEST(winner_that_is_deleted_at_any_step_is_whole_or_absent) {
 }
 END_TEST
 
+static void settle(struct call_harness *harness) {
+    expect_part(run(harness, &(struct way){0}, "FT.INFO i"), "+indexing\r\n:0\r\n");
+}
+
 /* Now and then, d:0 gets a new row that the scan has not reached, and maybe another value. */
 static void recreate_winner(struct call_harness *harness, unsigned runs) {
-    if (runs < 200 && random_below(&harness->random, 16) == 0) {
+    if (runs < 300 && random_below(&harness->random, 40) == 0) {
         change(harness, "DEL d:0");
+        settle(harness); /* This frees the row. */
         change(harness, "HSET d:%llu n 99", (unsigned long long)random_next(&harness->random));
         change(harness, "HSET d:0 n %d", (int)random_below(&harness->random, 2));
     }
@@ -403,8 +408,9 @@ START_TEST(key_that_is_created_again_during_the_scan_appears_once) {
     for (uint64_t seed = 0; seed < 40; seed++) {
         struct call_harness harness;
         open_indexed(&harness, 1);
+        settle(&harness);
         random_seed(&harness.random, seed);
-        for (int i = 0; i < 40; i++) {
+        for (int i = 0; i < 100; i++) {
             change(&harness, "HSET d:%d n %d", i, 2 * i);
         }
         struct buffer reply =
@@ -463,6 +469,11 @@ START_TEST(search_that_outgrows_the_memory_of_a_reply_is_refused) {
     expect_part(run(&harness, &way, "FT.SEARCH i * LIMIT 0 300"), "-OOM");
     expect_part(run(&harness, &way, "FT.AGGREGATE i * LOAD 1 x"), "-OOM");
     expect_part(run(&harness, &way, "FT.SEARCH i * LIMIT 280 300"), "*41\r\n:300\r\n");
+    static char large[300000];
+    const struct span args[] = {SPAN_LITERAL("HSET"), SPAN_LITERAL("d:0"), SPAN_LITERAL("x"),
+                                span_of(large, sizeof(large))};
+    call_harness_run(&harness, args, UNIT_COUNT(args));
+    expect_part(run(&harness, &way, "FT.SEARCH i * RETURN 7 x x AS y x AS z"), "-OOM");
     call_harness_close(&harness);
 }
 END_TEST
