@@ -195,8 +195,8 @@ size_t matcher_next(struct matcher *matcher, uint32_t *cursor, uint32_t *rows, s
     if (*cursor == MATCHER_END || rows_max == 0 || !match_plan_step(matcher, work_left)) {
         return 0;
     }
-    struct walk_step step = {
-        .cursor = *cursor, .rows = rows, .rows_max = rows_max, .work_max = *work_left};
+    struct walk_step step = {.cursor = *cursor, .rows_max = rows_max, .work_max = *work_left};
+    step.rows = rows;
     for (uint32_t pages = 0; step.count < rows_max && (pages == 0 || matcher->work < *work_left);
          matcher->work += pages++ % PAGES_PER_WORK == 0) {
         const uint32_t page = skip_pages(matcher, step.cursor / ID_PAGE_IDS);
