@@ -181,6 +181,9 @@ class ModuleTypes(Tools):
         self.tool("restore", backup, "--yes")
         self.assertEqual(documents(), [2, b"doc:2", b"doc:3"])
         self.assertIn("Kept the existing search index books", self.tool("restore", backup, "--yes"))
+        self.flush()
+        self.tool("restore", backup, "--yes", "--server", TARN_SERVER)
+        self.assertEqual(documents(), [2, b"doc:2", b"doc:3"])
 
     def test_undo_and_restore_bring_search_indexes_back_to_a_server(self) -> None:
         self.check_indexes_come_back(self.start())

@@ -14,6 +14,7 @@ from typing import Collection, Dict, Iterable, List, Mapping, Optional, Sequence
 
 from .backup import Shard
 from .database_set import is_sharded
+from .index_info import creation_of, read_indexes
 from .link import Address, Link, NodeError, Refusal, Word
 from .local_server import LocalServer
 from .node import count_text, database_keys, parse_info
@@ -21,6 +22,8 @@ from .plan import ANCHOR, SLOTS
 from .rdb_batches import Sample
 from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, slot_of, target_lead_seconds
 from .restore_probe import Probe
+from .search_indexes import Definition
+from .wire import encode
 
 LANES = 4                       # batches that are sent at once
 LISTED_KEYS = 1000              # in one batch
@@ -83,6 +86,7 @@ class ServerRestore(Restore):
                         return
                 with closing(server.link()) as link:
                     self._send_functions(shard, link)
+                    self._send_indexes(shard, link)
                     sizes = database_keys(parse_info(link.text("INFO", "keyspace")))
                 self._key_bytes = shard.size_bytes / max(sum(sizes.values()), 1)
                 for database in sorted(sizes):
@@ -141,6 +145,12 @@ class ServerRestore(Restore):
         payload = link.ask_each([("FUNCTION", "DUMP")])[0]
         if isinstance(payload, bytes):
             self._restore_functions(shard, payload)
+
+    def _send_indexes(self, shard: Shard, link: Link) -> None:
+        """Creates the search indexes of the loaded file. Only Tarn loads the definitions that a backup has."""
+        if "tarn_version" in link.text("INFO", "server"):
+            for database, name, reply in read_indexes(link):
+                self._restore_index(shard, Definition(database, name, encode(*creation_of(reply).words)))
 
     def _send(self, server: LocalServer, link: Link, slots: Set[int]) -> None:
         """Lists all keys, and has a few batches under way. Keys of other slots than the shard's are left out.
