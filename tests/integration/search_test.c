@@ -165,8 +165,10 @@ START_TEST(values_on_disk_are_fetched_ahead_and_stay_cold) {
     freeReplyObject(all);
     EXPECT(client, "+OK", "FT.CREATE later SCHEMA n NUMERIC");
     EXPECT(client, "[:1000]", "FT.SEARCH later * LIMIT 0 0");
-    ck_assert_int_eq(info(client, "tarn_cold_blocking_reads"), 0);
     ck_assert_int_eq(info(client, "tarn_cold_keys"), 1000);
+    EXPECT(client, "+OK", "FT.DROPINDEX later DD");
+    EXPECT(client, ":0", "DBSIZE");
+    ck_assert_int_eq(info(client, "tarn_cold_blocking_reads"), 0);
     rig_stop(&rig);
 }
 END_TEST

@@ -35,7 +35,8 @@ static void delete_key(struct call *call, struct span key) {
 /* Deletes documents of the current store. Returns false if the work runs out first, or if a
  * cross-shard transaction has locked the slot of the next document. */
 static bool delete_in_store(struct call *call, struct deletion *deletion, struct matcher *matcher,
-                            int64_t *work_left) {
+                            struct search_host *host) {
+    int64_t *work_left = &host->work_left;
     struct search_index *index =
         search_index_find(call->environment->keyspace->stores[deletion->store_index],
                           call->database, deletion->definition->name);
@@ -44,7 +45,7 @@ static bool delete_in_store(struct call *call, struct deletion *deletion, struct
         deletion->cursor = 0;
     }
     while (deletion->cursor != MATCHER_END) {
-        if (*work_left <= 0 || !search_index_settle(index, call->now_ms, work_left)) {
+        if (*work_left <= 0 || !search_host_settle(host, index, call->now_ms)) {
             return false;
         }
         uint32_t cursor = deletion->cursor;
@@ -64,13 +65,13 @@ static bool delete_in_store(struct call *call, struct deletion *deletion, struct
 }
 
 /* Returns whether the documents of all stores are gone. */
-static bool delete_in_stores(struct call *call, struct deletion *deletion, int64_t *work_left) {
+static bool delete_in_stores(struct call *call, struct deletion *deletion,
+                             struct search_host *host) {
     const uint32_t store_count = call->environment->keyspace->store_count;
     struct query_node all = {.op = QUERY_ALL, .subtree_count = 1};
     const struct query query = {.nodes = &all, .nodes_count = 1};
     struct matcher *matcher = matcher_new(&query, deletion->definition);
-    while (deletion->store_index < store_count &&
-           delete_in_store(call, deletion, matcher, work_left)) {
+    while (deletion->store_index < store_count && delete_in_store(call, deletion, matcher, host)) {
         deletion->store_index++;
         deletion->cursor = 0;
     }
@@ -108,7 +109,7 @@ bool document_deletion_run(struct call *call, struct index_definition *definitio
     if (deletion == &first) {
         document_deletion_note(call, count_documents(call, definition->name));
     }
-    if (delete_in_stores(call, deletion, &host->work_left)) {
+    if (delete_in_stores(call, deletion, host)) {
         return true;
     }
     if (!host->may_pause) {

@@ -1,6 +1,7 @@
 #include "core/search/commands/search_define.h"
 
 #include "core/commands/catalog_changes.h"
+#include "core/commands/value_needs.h"
 #include "core/search/commands/document_deletion.h"
 #include "core/search/commands/named_index.h"
 #include "core/search/run/search_merge.h"
@@ -199,6 +200,7 @@ const struct command search_define_commands[] = {
         .flags = COMMAND_WRITE | COMMAND_ALL_WORKERS,
         .rules = RULE_SEARCHES | RULE_DELETES,
         .categories = CATEGORY_SEARCH | CATEGORY_DANGEROUS,
+        .skips_value = value_skip_all,
         .run = dropindex,
         .group = "search",
         .since = "8.0.0",
