@@ -10,6 +10,7 @@
 
 struct deletion {
     struct index_definition *definition;
+    int64_t began_ms;
     uint32_t store_index;
     uint64_t serial; /* of the index that the cursor belongs to */
     uint32_t cursor;
@@ -45,7 +46,7 @@ static bool delete_in_store(struct call *call, struct deletion *deletion, struct
         deletion->cursor = 0;
     }
     while (deletion->cursor != MATCHER_END) {
-        if (*work_left <= 0 || !search_host_settle(host, index, call->now_ms)) {
+        if (*work_left <= 0 || !search_host_settle(host, index, deletion->began_ms)) {
             return false;
         }
         uint32_t cursor = deletion->cursor;
@@ -100,7 +101,7 @@ bool document_deletion_run(struct call *call, struct index_definition *definitio
     struct search_host unlimited = search_host_unlimited();
     struct search_host *host = call->environment->search_host;
     host = host != NULL ? host : &unlimited;
-    struct deletion first = {.definition = definition};
+    struct deletion first = {.definition = definition, .began_ms = call->now_ms};
     struct deletion *deletion = host->state != NULL ? host->state : &first;
     if (!span_equal(deletion->definition->source, definition->source)) {
         search_reply_unknown_index(call, definition->name); /* It was dropped and created again. */

@@ -23,6 +23,7 @@
 /* The state between runs. */
 struct progress {
     uint64_t serials; /* their sum over all stores */
+    int64_t began_ms;
     int64_t settling_work_left;
     /* The count of readable documents. */
     uint32_t store;
@@ -44,7 +45,7 @@ static bool settle_briefly(const struct call *call, struct progress *progress) {
     int64_t left = work;
     bool is_settled = true;
     for (uint32_t i = 0; i < call->environment->keyspace->store_count && is_settled; i++) {
-        is_settled = search_index_settle(index_in(call, i), call->now_ms, &left);
+        is_settled = search_index_settle(index_in(call, i), progress->began_ms, &left);
     }
     const int64_t used = work - left;
     host->work_left -= used;
@@ -76,7 +77,8 @@ static bool count_readable(const struct call *call, struct progress *progress) {
     struct search_host *host = call->environment->search_host;
     for (; progress->store < call->environment->keyspace->store_count; progress->store++) {
         struct search_index *index = index_in(call, progress->store);
-        if (!search_host_settle(host, index, call->now_ms) || !count_rows(host, index, progress)) {
+        if (!search_host_settle(host, index, progress->began_ms) ||
+            !count_rows(host, index, progress)) {
             return false;
         }
         progress->cursor = 0;
@@ -115,7 +117,7 @@ static void reply_sums(struct call *call, const struct index_definition *definit
 /* Returns the state of the earlier runs, or a new one if the index has been replaced. */
 static struct progress resume(const struct call *call) {
     const struct progress *earlier = call->environment->search_host->state;
-    struct progress progress = {.settling_work_left = SETTLING_WORK};
+    struct progress progress = {.began_ms = call->now_ms, .settling_work_left = SETTLING_WORK};
     for (uint32_t i = 0; i < call->environment->keyspace->store_count; i++) {
         progress.serials += search_index_serial(index_in(call, i));
     }

@@ -272,9 +272,9 @@ int64_t index_next_work_ms(const struct search_index *index) {
     return can_work ? INT64_MIN : first_due_ms(index);
 }
 
-bool search_index_settle(struct search_index *index, int64_t now_ms, int64_t *work_left) {
+bool search_index_settle(struct search_index *index, int64_t due_ms, int64_t *work_left) {
     const bool may_block = *work_left > SEARCH_WORK_UNLIMITED / 2;
-    now_ms = now_ms > index->store->now_ms ? now_ms : index->store->now_ms;
+    const int64_t now_ms = due_ms > index->store->now_ms ? due_ms : index->store->now_ms;
     follow_clock(index);
     /* The marks of writes cost the caller nothing. Otherwise steady writes could starve a search. */
     for (int i = 0; i < INDEX_MARKS_MAX && queued(index, ROWS_MARKED) > 0; i++) {
@@ -282,7 +282,7 @@ bool search_index_settle(struct search_index *index, int64_t now_ms, int64_t *wo
     }
     for (;;) {
         const bool is_marked = queued(index, ROWS_MARKED) > 0;
-        const bool is_due = queued(index, ROWS_DUE) > 0 && first_due_ms(index) <= now_ms;
+        const bool is_due = queued(index, ROWS_DUE) > 0 && first_due_ms(index) <= due_ms;
         if (!is_marked && !is_due && index->stale_count == 0 && queued(index, ROWS_COLD) == 0) {
             index_fetch_drop(index);
             return true;

@@ -49,10 +49,12 @@ struct index_definition *search_index_definition(const struct search_index *inde
 /* Returns a random number that identifies the index. Row numbers are valid only with it. A flush or
  * a swap of the database replaces the index. */
 uint64_t search_index_serial(const struct search_index *index);
-/* Brings the index up to date as of `now_ms`, or of the store's time if that is later. Returns false
- * if the work ran out first, or values are being read from disk. With more than half of
- * SEARCH_WORK_UNLIMITED, it waits for the disk and returns true. */
-bool search_index_settle(struct search_index *index, int64_t now_ms, int64_t *work_left);
+/* Brings the index up to date. Keys and fields that expire after `due_ms` may remain. A command in
+ * steps passes the time of its first run, so that steady expirations cannot starve it.
+ *
+ * Returns false if the work ran out first, or values are being read from disk. With more than half
+ * of SEARCH_WORK_UNLIMITED, it waits for the disk and returns true. */
+bool search_index_settle(struct search_index *index, int64_t due_ms, int64_t *work_left);
 
 struct index_statistics {
     uint64_t documents;

@@ -40,7 +40,7 @@ static bool open_document(struct row_reader *reader) {
     if (reader->document == NULL) {
         reader->document = document_new();
     }
-    const int64_t now_ms = source->call->now_ms;
+    const int64_t now_ms = reader->began_ms;
     charge(reader, entry_is_cold(entry) ? DECODE_WORK : 0);
     reader->is_open =
         fetched.bytes != NULL

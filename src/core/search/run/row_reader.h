@@ -1,7 +1,7 @@
 /* Row reader: reads the values of one row for a search. It opens the document only for values that
  * the index does not have, and charges its work to the host.
  *
- * Lifecycle: zeroed, with `request` set; then for each row row_reader_begin(), any reads, and
+ * Lifecycle: zeroed, with `request` and `began_ms` set; then for each row row_reader_begin(), any reads, and
  * row_reader_end(); row_reader_free(). The results of the reads count only if `status` is ROW_READ.
  *
  * The content of a result has a property (property.h) for each input of the pipeline. For
@@ -31,6 +31,7 @@ struct row_source {
 
 struct row_reader {
     const struct search_request *request;
+    int64_t began_ms; /* a search reads keys and fields that expire later, as a script does */
     struct row_source source;
     uint32_t row;
     enum row_status status;

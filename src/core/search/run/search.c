@@ -136,7 +136,7 @@ static bool settle(struct search *search, uint32_t store, struct row_source *sou
     search->is_stale = index == NULL || search_index_serial(index) != search->serials[store];
     *source = (struct row_source){
         .call = search->call, .store = keyspace_of(search)->stores[store], .index = index};
-    return !search->is_stale && search_host_settle(search->host, index, search->call->now_ms);
+    return !search->is_stale && search_host_settle(search->host, index, search->reader.began_ms);
 }
 
 /* Calls `walk` for the rest of each store. Returns false if the run has to end first. */
@@ -551,7 +551,7 @@ static struct search *search_new(struct call *call, struct search_request *reque
     *search = (struct search){
         .request = request,
         .matcher = matcher_new(request->query, request->definition),
-        .reader.request = request,
+        .reader = {.request = request, .began_ms = call->now_ms},
         .phase = PHASE_SCAN,
         .checked_bytes = REPLY_UNCHECKED_BYTES,
         .checks_keys = search_host_confines(call->environment->search_host, request->definition),

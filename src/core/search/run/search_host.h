@@ -63,8 +63,8 @@ static inline void search_host_pause(struct search_host *host, void *state,
 
 /* Settles an index with the run's work. Returns false if the command has to pause first. */
 static inline bool search_host_settle(struct search_host *host, struct search_index *index,
-                                      int64_t now_ms) {
-    const bool is_settled = search_index_settle(index, now_ms, &host->work_left);
+                                      int64_t due_ms) {
+    const bool is_settled = search_index_settle(index, due_ms, &host->work_left);
     host->awaits_index = !is_settled && host->work_left > 0;
     return is_settled;
 }

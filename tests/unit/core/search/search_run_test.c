@@ -424,6 +424,27 @@ START_TEST(key_that_is_created_again_during_the_scan_appears_once) {
 }
 END_TEST
 
+/* More keys expire between two runs than a run can remove. */
+static void expire_steadily(struct call_harness *harness, unsigned runs) {
+    ck_assert_uint_lt(runs, 500);
+    for (unsigned i = 0; i < 10; i++) {
+        change(harness, "HSET d:short%u n 1000", 10 * runs + i);
+        change(harness, "PEXPIRE d:short%u 1", 10 * runs + i);
+    }
+    harness->now_ms++;
+}
+
+START_TEST(steady_expirations_do_not_starve_a_search) {
+    struct call_harness harness;
+    open_filled(&harness, 1, 0, 1);
+    settle(&harness);
+    expect_part(run(&harness, &(struct way){.step_work = SMALL_STEP, .between = expire_steadily},
+                    "FT.SEARCH i @n:[0_40] LIMIT 0 1"),
+                "*3\r\n:276\r\n");
+    call_harness_close(&harness);
+}
+END_TEST
+
 static void drop_index(struct call_harness *harness, unsigned runs) {
     if (runs == 3) {
         change(harness, "FT.DROPINDEX i");
@@ -560,6 +581,7 @@ int main(void) {
         page_stays_full_and_true_while_its_winners_change,
         winner_that_is_deleted_at_any_step_is_whole_or_absent,
         key_that_is_created_again_during_the_scan_appears_once,
+        steady_expirations_do_not_starve_a_search,
         search_begins_again_if_its_index_is_replaced,
         search_that_outgrows_the_memory_of_a_reply_is_refused,
         invalid_or_unsupported_option_is_named,
