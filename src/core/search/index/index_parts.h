@@ -90,7 +90,8 @@ struct search_index {
         bool is_at_keys;       /* its rows have been checked */
         uint64_t key_position; /* in the slot's table */
     } scan;
-    int64_t clock_ms; /* the store's latest time */
+    bool is_memory_scarce; /* as of the last settling */
+    int64_t clock_ms;      /* the store's latest time */
     struct index_fetch *fetch;
     struct cold_waker waker;
 

@@ -1,5 +1,6 @@
 #include "core/search/index/index_upkeep.h"
 
+#include "base/headroom.h"
 #include "core/search/document/document.h"
 #include "core/search/index/index_fetch.h"
 #include "core/search/index/index_rows.h"
@@ -12,6 +13,8 @@
 #define LOOKUP_WORK 30
 /* If the store's time goes back by more than this, the clock has been set. */
 #define CLOCK_STEP_MS 1000
+/* Filling leaves this much memory available, so that clients can connect and drop the index. */
+#define AVAILABLE_BYTES_MIN ((size_t)40 * 1024 * 1024)
 
 static uint64_t queued(const struct search_index *index, enum row_queue queue) {
     return pair_set_count(&index->queues[queue]);
@@ -256,9 +259,20 @@ uint64_t index_keys_to_scan(const struct search_index *index) {
 
 /* ---- settling ---- */
 
+bool search_index_lacks_memory(const struct search_index *index) {
+    if (!index->is_memory_scarce || !index->scan.is_at_keys) {
+        return false;
+    }
+    const struct table *table = store_table(
+        index->store, index->database, (uint16_t)(index->store->slot_first + index->scan.slot));
+    return table != NULL && table->element_count > 0;
+}
+
 /* The scan goes on while a fetch is read, until it has found the rows of the next one. */
 static bool may_scan(const struct search_index *index) {
-    return index->stale_count > 0 && queued(index, ROWS_COLD) < (uint64_t)2 * INDEX_FETCH_ROWS_MAX;
+    return index->stale_count > 0 &&
+           queued(index, ROWS_COLD) < (uint64_t)2 * INDEX_FETCH_ROWS_MAX &&
+           !search_index_lacks_memory(index);
 }
 
 static int64_t first_due_ms(const struct search_index *index) {
@@ -276,6 +290,8 @@ bool search_index_settle(struct search_index *index, int64_t due_ms, int64_t *wo
     const bool may_block = *work_left > SEARCH_WORK_UNLIMITED / 2;
     const int64_t now_ms = due_ms > index->store->now_ms ? due_ms : index->store->now_ms;
     follow_clock(index);
+    index->is_memory_scarce =
+        index->stale_count > 0 && !may_block && !headroom_fits(AVAILABLE_BYTES_MIN);
     /* The marks of writes cost the caller nothing. Otherwise steady writes could starve a search. */
     for (int i = 0; i < INDEX_MARKS_MAX && queued(index, ROWS_MARKED) > 0; i++) {
         refresh_first(index, ROWS_MARKED, now_ms, false);
@@ -294,7 +310,7 @@ bool search_index_settle(struct search_index *index, int64_t due_ms, int64_t *wo
             *work_left -= refresh_first(index, is_marked ? ROWS_MARKED : ROWS_DUE, now_ms, false);
         } else if (may_scan(index)) {
             *work_left -= scan_step(index);
-        } else if (may_block || !index_fetch_is_waiting(index)) {
+        } else if (queued(index, ROWS_COLD) > 0 && (may_block || !index_fetch_is_waiting(index))) {
             *work_left -= index_fetch_step(index, now_ms, may_block);
         } else {
             return false;

@@ -52,9 +52,12 @@ uint64_t search_index_serial(const struct search_index *index);
 /* Brings the index up to date. Keys and fields that expire after `due_ms` may remain. A command in
  * steps passes the time of its first run, so that steady expirations cannot starve it.
  *
- * Returns false if the work ran out first, or values are being read from disk. With more than half
- * of SEARCH_WORK_UNLIMITED, it waits for the disk and returns true. */
+ * Returns false if the work ran out first, values are being read from disk, or memory is lacking.
+ * With more than half of SEARCH_WORK_UNLIMITED, it waits for the disk and always returns true. */
 bool search_index_settle(struct search_index *index, int64_t due_ms, int64_t *work_left);
+/* Whether the last settling has left existing keys unindexed, because the process is close to its
+ * memory limit (base/headroom.h). Settling goes on once memory is available. */
+bool search_index_lacks_memory(const struct search_index *index);
 
 struct index_statistics {
     uint64_t documents;

@@ -43,6 +43,7 @@ struct search_host {
     void (*release)(void *state);
     bool is_unfinished;   /* the command needs another run */
     bool awaits_index;    /* an index reads values from disk, so that run need not follow at once */
+    bool lacks_memory;    /* an index cannot be completed, so the node ends the request with OOM */
     uint64_t next_stores; /* the stores that the next run needs, as bits; 0: all */
     size_t state_bytes;   /* the memory of `state`, which counts as the client's */
 };
@@ -66,6 +67,7 @@ static inline bool search_host_settle(struct search_host *host, struct search_in
                                       int64_t due_ms) {
     const bool is_settled = search_index_settle(index, due_ms, &host->work_left);
     host->awaits_index = !is_settled && host->work_left > 0;
+    host->lacks_memory = host->awaits_index && search_index_lacks_memory(index);
     return is_settled;
 }
 

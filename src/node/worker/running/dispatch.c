@@ -384,7 +384,9 @@ static enum dispatch_outcome run_search(struct worker *worker, struct connection
         executor_begin(executor, command->command, &connection->reply, true);
     executor_run(executor, &call);
     connection->flags |= CONNECTION_FOLLOWS;
-    if (searching.host.is_unfinished) {
+    if (searching.host.lacks_memory) {
+        reply_error(&connection->reply, SEARCHING_LACKS_MEMORY);
+    } else if (searching.host.is_unfinished) {
         const int64_t step_us = executor->clock_us() - timer.started_us;
         const uint64_t cost_us = schedule_command_us(&worker->schedule, step_us, 1);
         connection->account.used_us += cost_us;

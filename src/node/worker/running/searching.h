@@ -20,6 +20,10 @@
 /* A run asks for no further value from disk once it has asked for this many bytes. */
 #define SEARCHING_FETCH_BYTES ((size_t)512 * 1024)
 
+#define SEARCHING_LACKS_MEMORY                                                                     \
+    "OOM The search index is incomplete, because it does not fit in memory. Free memory, or drop " \
+    "the index with FT.DROPINDEX"
+
 struct searching {
     struct search_host host;
     struct worker *worker;

@@ -1,4 +1,5 @@
 /* Searches in steps, over several stores and shards, and beside writes. */
+#include "base/headroom.h"
 #include "base/memory.h"
 #include "core/commands/families.h"
 #include "core/search/commands/named_index.h"
@@ -499,6 +500,24 @@ START_TEST(search_that_outgrows_the_memory_of_a_reply_is_refused) {
 }
 END_TEST
 
+START_TEST(index_is_filled_only_while_memory_is_available) {
+    struct call_harness harness;
+    open_filled(&harness, 1, 0, 1);
+    search_follow_catalog(harness.keyspace);
+    struct store *store = harness.keyspace->stores[0];
+    struct search_index *index = search_index_find(store, 0, span_of_string("i"));
+    headroom_set_limits(&(struct headroom_limits){.resident_bytes = 1});
+    struct search_host host = {.work_left = 1000000};
+    ck_assert(!search_host_settle(&host, index, harness.now_ms));
+    ck_assert(host.lacks_memory);
+    ck_assert(!search_indexes_step(store, &host.work_left));
+    headroom_set_limits(&(struct headroom_limits){.resident_bytes = 0});
+    ck_assert(search_host_settle(&host, index, harness.now_ms));
+    expect_part(run(&harness, &(struct way){0}, "FT.SEARCH i * LIMIT 0 0"), ":300\r\n");
+    call_harness_close(&harness);
+}
+END_TEST
+
 START_TEST(invalid_or_unsupported_option_is_named) {
     static const char *const rows[][2] = {
         {"FT.SEARCH i * LIMIT 0", "-LIMIT requires two arguments"},
@@ -584,6 +603,7 @@ int main(void) {
         steady_expirations_do_not_starve_a_search,
         search_begins_again_if_its_index_is_replaced,
         search_that_outgrows_the_memory_of_a_reply_is_refused,
+        index_is_filled_only_while_memory_is_available,
         invalid_or_unsupported_option_is_named,
         merge_survives_damaged_answers_and_notices_another_definition,
     };
