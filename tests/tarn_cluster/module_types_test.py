@@ -186,7 +186,12 @@ class ModuleTypes(Tools):
         self.assertEqual(documents(), [2, b"doc:2", b"doc:3"])
 
     def test_undo_and_restore_bring_search_indexes_back_to_a_server(self) -> None:
-        self.check_indexes_come_back(self.start())
+        node = self.start()
+        self.check_indexes_come_back(node)
+        node.ask("ACL", "SETUSER", "default", "-@search")
+        said = self.tool("undo", "--to", self.moment(), "--yes")
+        self.assertIn("search indexes are neither compared nor recreated", said)
+        self.assertNotIn("books", said)
 
     def test_undo_and_restore_bring_search_indexes_back_to_a_cluster(self) -> None:
         self.create(2)

@@ -7,7 +7,7 @@ import io
 from contextlib import closing
 from typing import Callable, List, NamedTuple, Sequence
 
-from .link import Link, NodeError
+from .link import Link, NodeError, RefusedError
 from .node import printable
 
 LinkTo = Callable[[int], Link]      # connects to the anchor's primary, in this database
@@ -40,11 +40,14 @@ class Definition(NamedTuple):
 
 
 def missing_indexes(definitions: Sequence[Definition], link_to: LinkTo) -> List[Definition]:
-    """Returns the definitions whose names no index has now. One that cannot be looked up counts as missing."""
+    """Returns the definitions whose names no index has now. One that cannot be looked up counts as missing, but a
+    lack of permissions raises RefusedError."""
     def is_missing(definition: Definition) -> bool:
         try:
             with closing(link_to(definition.database)) as link:
                 return not definition.exists(link)
-        except NodeError:
+        except NodeError as error:
+            if isinstance(error, RefusedError) and error.is_forbidden:
+                raise
             return True
     return list(filter(is_missing, definitions))

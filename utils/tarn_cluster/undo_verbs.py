@@ -19,7 +19,7 @@ from .command_line import NOT_FINISHED, agreed
 from .effort import Amount, size_text
 from .key_file import key_text, read_keys
 from .labels import Names
-from .link import Access, DatabaseLink, Link, NodeError
+from .link import Access, DatabaseLink, Link, NodeError, RefusedError
 from .node import Node, count_text, printable
 from .plan import ANCHOR, SLOTS
 from .restore import slot_of
@@ -59,7 +59,7 @@ class UndoRun:
         self.jobs = UndoJobs(access, self._say_named)
         self.shards = Shards(args.node, access)
         self.shards.wait_for_joiners(self._say_named)
-        self._warnings: List[str] = []  # about clocks
+        self._warnings: List[str] = []  # about clocks and search indexes
         self._clocks: List[Clock] = []  # as read last
         if self.shards.is_single and self.shards.primaries[0].address != args.node:
             self.say(f"{args.node} is a replica. Using its primary, {self.shards.primaries[0].address}.")
@@ -136,7 +136,7 @@ class UndoRun:
             self.say(f"Comparing {self._choice_text(choice)} with the data as of {_goal_text(goal)}.",
                      *plan_lines(goal, compared.steps), *map(self._names, self._warnings))
         self._compare(compared)
-        indexes = missing_indexes(compared.indexes, self._link_to_anchor)
+        indexes = self._missing_indexes(compared)
         if self.args.json:
             libraries = {"libraries": functions.rows()} if self.args.functions else {}
             if indexes:
@@ -173,7 +173,7 @@ class UndoRun:
         self.say(*self._remarks(first),
                  *self._left_lines({slot: reason for slot, reason in first.left.items() if slot not in known},
                                    "Warning: not compared:"))
-        indexes = missing_indexes(first.indexes, self._link_to_anchor)
+        indexes = self._missing_indexes(first)
         self.say(*(f"This recreates the search {index.label}." for index in indexes))
         if not first.count(*DIFFERENT, "no_room") and not functions.are_different and not indexes:
             self.say(f"There is nothing to undo{' in the other slots' if first.left else ''}.")
@@ -429,6 +429,17 @@ class UndoRun:
                                 is_unsharded=not self.shards.cluster.is_sharded(database))
         raise NodeError(f"slot {ANCHOR} has no owner")
 
+    def _missing_indexes(self, work: Pass) -> List[Definition]:
+        """Returns the search indexes of the recovery point that are missing now. Warns if the user may not list them."""
+        try:
+            return missing_indexes(work.indexes, self._link_to_anchor)
+        except RefusedError as error:
+            self._warnings.append(f"Warning: search indexes are neither compared nor recreated: {str(error).rstrip('.')}. "
+                                  "The user needs +ft._list +ft.create +select +client|capa.")
+            if not self.args.json:
+                self._say_named(self._warnings[-1])
+            return []
+
     def _create_index(self, index: Definition) -> bool:
         """Creates a search index again, and tells the user. Returns whether that has worked."""
         try:
@@ -459,7 +470,7 @@ class UndoRun:
         if not work.is_counted:
             self.say("These counts may be too low, because the connection to a node was lost during the undo.")
         self.say(*self._remarks(work), *self._left_lines(work.left, "Not undone:"))
-        indexes = [] if work.stop.is_set() else missing_indexes(work.indexes, self._link_to_anchor)
+        indexes = [] if work.stop.is_set() else self._missing_indexes(work)
         lacks_indexes = False in [self._create_index(index) for index in indexes]
         is_half = lacks_functions or lacks_indexes or work.stop.is_set() or work.count("no_room") > 0 \
             or any(not reason.startswith((NO_SOURCE, NO_MARKS)) for reason in work.left.values())
