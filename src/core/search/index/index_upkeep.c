@@ -11,6 +11,7 @@
 #define SLOT_WORK 5
 #define KEY_WORK 5
 #define LOOKUP_WORK 30
+#define DUE_ROWS_PER_NEW_ROW 2
 /* If the store's time goes back by more than this, the clock has been set. */
 #define CLOCK_STEP_MS 1000
 /* Filling leaves this much memory available, so that clients can connect and drop the index. */
@@ -18,6 +19,11 @@
 
 static uint64_t queued(const struct search_index *index, enum row_queue queue) {
     return pair_set_count(&index->queues[queue]);
+}
+
+static int64_t first_due_ms(const struct search_index *index) {
+    return queued(index, ROWS_DUE) == 0 ? INT64_MAX
+                                        : (int64_t)pair_set_first(&index->queues[ROWS_DUE]).key;
 }
 
 /* ---- rows ---- */
@@ -92,6 +98,15 @@ static bool apply_unread(struct search_index *index, uint32_t id, const struct e
     return true;
 }
 
+/* Makes the write that creates a row pay for expired ones. Active expiry can fall behind steady
+ * writes, and the next search would have to remove all of these rows. */
+static void refresh_due(struct search_index *index) {
+    const int64_t now_ms = index->store->now_ms;
+    for (int i = 0; i < DUE_ROWS_PER_NEW_ROW && first_due_ms(index) <= now_ms; i++) {
+        refresh_first(index, ROWS_DUE, now_ms, true);
+    }
+}
+
 void index_note_key(struct search_index *index, const struct place *place,
                     const struct key_change *change) {
     const struct entry *entry = index_entry_at(index, place);
@@ -103,8 +118,11 @@ void index_note_key(struct search_index *index, const struct place *place,
     } else if (id != ID_NONE && apply_unread(index, id, entry, change)) {
         index_row_touch(index, id);
     } else {
+        follow_clock(index);
+        if (id == ID_NONE) {
+            refresh_due(index);
+        }
         if (queued(index, ROWS_MARKED) >= INDEX_MARKS_MAX) {
-            follow_clock(index);
             refresh_first(index, ROWS_MARKED, index->store->now_ms, true);
         }
         mark(index, place, id);
@@ -273,11 +291,6 @@ static bool may_scan(const struct search_index *index) {
     return index->stale_count > 0 &&
            queued(index, ROWS_COLD) < (uint64_t)2 * INDEX_FETCH_ROWS_MAX &&
            !search_index_lacks_memory(index);
-}
-
-static int64_t first_due_ms(const struct search_index *index) {
-    return queued(index, ROWS_DUE) == 0 ? INT64_MAX
-                                        : (int64_t)pair_set_first(&index->queues[ROWS_DUE]).key;
 }
 
 int64_t index_next_work_ms(const struct search_index *index) {

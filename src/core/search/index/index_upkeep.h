@@ -3,7 +3,7 @@
  * A write only marks its key's row, so a document is read once for a series of changes to it. Once
  * INDEX_MARKS_MAX rows are marked, a write to another key first indexes one of them. So writers pay
  * for indexing, even in a long script or a WAL replay, and the index's memory is never far behind.
- * A deletion frees its row at once.
+ * A deletion frees its row at once, and a new row first frees a few expired ones.
  *
  * Replacing or hiding a slot makes it stale. Settling scans a stale slot in steps: first its rows,
  * and if it was replaced, then its keys. For a new index, all slots count as replaced.

@@ -730,6 +730,13 @@ START_TEST(writers_pay_for_indexing_and_deletions_free_rows_at_once) {
     const struct search_index *unused = search_index_find(fixture.store, 1, definitions[0]->name);
     ck_assert_uint_gt(bytes, statistics_of(unused).bytes + 200 * 50);
     ck_assert_uint_eq(statistics_of(index).bytes, statistics_of(unused).bytes);
+    /* Nothing deletes these keys when they expire. */
+    for (unsigned i = 0; i < 200; i++) {
+        run("HSET d:%u n %u", i, i);
+        run("PEXPIRE d:%u 10", i);
+        set_clock(harness->now_ms + 1);
+    }
+    ck_assert_uint_le(statistics_of(index).documents, 10);
     close_world();
 }
 END_TEST
