@@ -96,7 +96,7 @@ class Pass:
         self._existing: Optional[Set[bytes]] = set()     # named keys of then or now; None: a node does not tell
         self.failure: Optional[NodeError] = None    # that no other attempt would mend
         self.transactions: Dict[str, Set[int]] = {}     # that were open at the moment, with their slots
-        self.indexes: List[Definition] = []         # of the moment, if whole databases and the anchor slot are chosen
+        self.indexes: List[Definition] = []         # of the recovery point, if all keys and the anchor slot are chosen
         self.stop = jobs.stop
         self._verb, self._jobs, self._shards, self._goal, self._choice = verb, jobs, shards, goal, choice
         self._begun: List[Tuple[UndoJob, int]] = []     # with the number of their slots

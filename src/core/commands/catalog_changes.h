@@ -16,7 +16,8 @@ static inline void catalog_apply(struct index_catalog *catalog, const struct eff
                                                          .source = effect->value});
 }
 
-/* Whether this node's shard decides on definitions: it has no cluster, or it owns SLOT_ANCHOR. */
+/* Whether this node's shard may change definitions: it has no cluster, or it owns SLOT_ANCHOR, and
+ * CLUSTER SETSLOT has not marked that slot as migrating. */
 bool catalog_is_decided_here(const struct keyspace *keyspace);
 
 /* Adds a definition, or removes it if the item has no source. */

@@ -18,7 +18,7 @@ struct past_item {
     const struct effect_record *effect;
     struct span bytes;
     struct span key;
-    uint16_t slot;     /* EFFECT_NODE_SLOT for a flush, a swap, or the change of a library */
+    uint16_t slot;     /* EFFECT_NODE_SLOT for a flush, a swap, or a change of a library or index */
     uint64_t position; /* of the frame, for EFFECT_NODE_SLOT */
 };
 

@@ -70,7 +70,7 @@ struct undo_job {
     struct buffer lost_keys;  /* of struct undo_sample */
     struct buffer cover;      /* the lines of core/undo/later_writes.h */
     struct buffer open_parts; /* the lines of core/undo/open_parts.h, once all slots are done */
-    struct buffer catalog;    /* the index definitions of the moment, likewise; serialized */
+    struct buffer catalog;    /* the recovery point's serialized index definitions, likewise */
     struct buffer steps;      /* the lines of core/undo/commit_steps.h */
     uint64_t file_keys;       /* of an export */
     uint64_t file_bytes;
