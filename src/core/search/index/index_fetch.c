@@ -97,8 +97,8 @@ static int64_t use_value(struct search_index *index, int64_t now_ms) {
         return LOOKUP_WORK;
     }
     const struct span value = span_of(read->target, record.length);
-    return indexer_read(index, id,
-                        &(struct row_source){.entry = entry, .fetched = &value, .now_ms = now_ms});
+    return indexer_read(
+        index, id, &(struct indexer_input){.entry = entry, .fetched = &value, .now_ms = now_ms});
 }
 
 int64_t index_fetch_step(struct search_index *index, int64_t now_ms, bool may_block) {
@@ -119,5 +119,5 @@ int64_t index_fetch_step(struct search_index *index, int64_t now_ms, bool may_bl
     }
     return entry_is_on_disk(entry)
                ? start(index, may_block)
-               : indexer_read(index, id, &(struct row_source){.entry = entry, .now_ms = now_ms});
+               : indexer_read(index, id, &(struct indexer_input){.entry = entry, .now_ms = now_ms});
 }

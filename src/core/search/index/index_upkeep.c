@@ -48,7 +48,7 @@ static int64_t refresh_first(struct search_index *index, enum row_queue queue, i
         queue_row(index, id, ROWS_COLD);
         return LOOKUP_WORK;
     }
-    return indexer_read(index, id, &(struct row_source){.entry = entry, .now_ms = now_ms});
+    return indexer_read(index, id, &(struct indexer_input){.entry = entry, .now_ms = now_ms});
 }
 
 /* Marks a key's row. With ID_NONE, the row is created. */

@@ -389,7 +389,7 @@ int64_t indexer_remove(struct search_index *index, uint32_t id) {
     return finish(index->indexer);
 }
 
-int64_t indexer_read(struct search_index *index, uint32_t id, const struct row_source *source) {
+int64_t indexer_read(struct search_index *index, uint32_t id, const struct indexer_input *source) {
     struct indexer *indexer = index->indexer;
     struct document *document = indexer->document;
     if (source->fetched != NULL

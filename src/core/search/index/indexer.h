@@ -14,14 +14,14 @@
 struct indexer *indexer_new(void);
 void indexer_free(struct indexer *indexer);
 
-struct row_source {
+struct indexer_input {
     const struct entry *entry;
     const struct span *fetched; /* the value of a cold entry, or NULL */
     int64_t now_ms;
 };
 
 /* Makes the row current, or removes it if the document has expired. Returns the work. */
-int64_t indexer_read(struct search_index *index, uint32_t id, const struct row_source *source);
+int64_t indexer_read(struct search_index *index, uint32_t id, const struct indexer_input *source);
 /* Removes the row with its content. Returns the work. */
 int64_t indexer_remove(struct search_index *index, uint32_t id);
 

@@ -1,12 +1,13 @@
 /* Search index: the rows of one definition in one store. It is derived from the store's keys.
  *
  * Invariants
- *  1. A settled index has exactly one row for each document that it covers, except for documents
+ *  1. A settled index shows exactly one row for each document that it covers, except for documents
  *     in hidden slots, expired ones, and those with a value that does not suit its field. Expired
  *     hash fields are left out. So a reader of a settled index checks none of this. Expiry counts
  *     as of the time that the reader gives to search_index_settle().
  *  2. A key keeps its row number for as long as it has a row. A walk in the order of row numbers
- *     thus meets such a key exactly once, whatever is written between its steps.
+ *     thus meets such a key exactly once, whatever is written between its steps. A deletion ends
+ *     the row, even if the same transaction or RENAME creates the key again.
  *  3. A row holds no address of an entry. Readers keep no address of an index between steps.
  *
  * Work is counted in units of about 10 ns. A function that takes `work_left` subtracts its work,
