@@ -23,7 +23,7 @@ static bool select_matches(struct json_selection *selection, const struct json_v
     /* A short path such as $[0,0,0] can repeat a large value, which the caller would copy. */
     for (size_t i = 0; is_affordable && i < selection->matches.count; i++) {
         is_affordable = json_selection_spend(
-            selection, json_memory_bytes(&json_selection_at(selection, i)->value));
+            selection, json_text_bytes(&json_selection_at(selection, i)->value));
     }
     return is_affordable;
 }
