@@ -4,7 +4,10 @@
  * A score is computed from the row and from integer counts, always in the order of the query and of
  * the row's words. So it does not depend on how the documents are divided among stores.
  */
+#define _GNU_SOURCE 1
+
 #include "core/search/index/match_row.h"
+#include "core/search/index/match_terms.h"
 
 #include <math.h>
 
@@ -14,9 +17,8 @@
 #define ROW_WORK 10
 #define WORD_WORK 5
 #define CELLS_PER_WORK 2
-/* A query with more words first notes the row's cells in a signature, which rules out most words. */
+/* A row is assumed to be scanned for this many words, and for a fraction of any others. */
 #define FEW_WORDS_MAX 3
-#define SIGNATURE_WORDS 32
 #define WORDS_PER_SCAN 4
 
 static bool is_scored_word(const struct matcher *matcher, uint32_t node) {
@@ -134,26 +136,32 @@ struct scoring {
     const struct index_row *row;
     enum search_scorer scorer;
     const uint64_t *counts;
-    const uint64_t *signature; /* a bit for each cell's remainder, or NULL */
 };
 
-static bool may_have_term(const struct scoring *scoring, uint32_t id) {
-    return id != ID_NONE && (scoring->signature[id / 64 % SIGNATURE_WORDS] >> id % 64 & 1) != 0;
+/* Returns the first visited node from this one on, or NODE_NONE. */
+static uint32_t next_visit(const struct matcher *matcher, uint32_t node) {
+    const uint8_t *found = memchr(matcher->visits + node, 1, matcher->query->nodes_count - node);
+    return found == NULL ? NODE_NONE : (uint32_t)(found - matcher->visits);
 }
 
-static bool may_have_word(const struct scoring *scoring, uint32_t node) {
-    struct matcher *matcher = scoring->matcher;
-    if (scoring->signature == NULL || matcher->query->nodes[node].affix != QUERY_WHOLE) {
-        return true;
+/* Returns the last visited node before `end`, or NODE_NONE. */
+static uint32_t previous_visit(const struct matcher *matcher, uint32_t end) {
+    const uint8_t *found = memrchr(matcher->visits, 1, end);
+    return found == NULL ? NODE_NONE : (uint32_t)(found - matcher->visits);
+}
+
+/* Like word_test_count(), but reads the texts of only those cells that may have an affix. */
+static bool count_word(const struct matcher *matcher, uint32_t node, const struct word_test *test,
+                       struct cell_run run, size_t counts[WORD_FORMS]) {
+    if (test->affix == NULL || !matcher->maps_terms) {
+        return word_test_count(test, run, counts);
     }
-    const uint32_t *terms = match_word_terms(matcher, node);
-    bool may_have = may_have_term(scoring, terms[FORM_WORD]) ||
-                    may_have_term(scoring, terms[FORM_STEM_AS_WORD]);
-    for (uint32_t id = terms[FORM_STEM]; id != ID_NONE && !may_have;) {
-        id = vocabulary_term(&matcher->index->vocabulary, id)->next_word;
-        may_have = may_have_term(scoring, id);
+    for (size_t i = 0; i < run.count; i++) {
+        if (match_terms_allow(matcher->terms, node, run.cells[i])) {
+            word_test_count(test, (struct cell_run){.cells = run.cells + i, .count = 1}, counts);
+        }
     }
-    return may_have;
+    return counts[FORM_WORD] > 0;
 }
 
 /* Returns the score of a term with this weighted frequency in the row. The counts may be older than
@@ -179,15 +187,12 @@ static void score_word(const struct scoring *scoring, uint32_t node) {
     struct match_node *known = &matcher->nodes[node];
     double frequencies[WORD_FORMS] = {0};
     known->matches = false;
-    if (!may_have_word(scoring, node)) {
-        return;
-    }
     for (uint32_t i = 0; i < word->fields_count; i++) {
         const struct word_test test = match_word_test(matcher, node, word->fields[i]);
         const struct cell_run run =
             cells_values(matcher->definition, scoring->row->cells, word->fields[i]);
         size_t counts[WORD_FORMS] = {0};
-        known->matches |= word_test_count(&test, run, counts);
+        known->matches |= count_word(matcher, node, &test, run, counts);
         for (uint32_t form = 0; form < WORD_FORMS; form++) {
             frequencies[form] +=
                 (double)counts[form] * matcher->definition->fields[word->fields[i]].weight;
@@ -211,21 +216,18 @@ static void match_operator(const struct scoring *scoring, uint32_t node) {
     for (uint32_t end = node; end > match_first_node(matcher, node) && matches != is_union;
          end = match_first_node(matcher, end - 1)) {
         matches = matcher->nodes[end - 1].has_scored_words
-                      ? matcher->nodes[end - 1].matches
+                      ? matcher->visits[end - 1] != 0 && matcher->nodes[end - 1].matches
                       : match_row(matcher, end - 1, scoring->row);
     }
     matcher->nodes[node].matches = matches;
 }
 
-/* Evaluates all nodes with scored words, the operands first. The row is known to match the root. */
+/* Evaluates the visited nodes, the operands first. The row is known to match the root. */
 static void match_scored_nodes(const struct scoring *scoring) {
     struct matcher *matcher = scoring->matcher;
-    for (uint32_t node = 0; node < matcher->query->nodes_count; node++) {
+    for (uint32_t node = 0; (node = next_visit(matcher, node)) != NODE_NONE; node++) {
         struct match_node *known = &matcher->nodes[node];
         const enum query_operator op = matcher->query->nodes[node].op;
-        if (!known->has_scored_words) {
-            continue;
-        }
         if (op == QUERY_WORD) {
             score_word(scoring, node);
         } else if (known->parent == NODE_NONE || matcher->nodes[known->parent].is_conjunction) {
@@ -285,11 +287,8 @@ static double sum_scores(const struct scoring *scoring) {
     double sum = 0;
     double squared_distances = 0;
     uint32_t later_word = NODE_NONE;
-    for (uint32_t end = matcher->query->nodes_count; end > 0;) {
-        const uint32_t node = end - 1;
-        const bool is_skipped =
-            !matcher->nodes[node].has_scored_words || !matcher->nodes[node].matches;
-        end = is_skipped ? match_first_node(matcher, node) : node;
+    for (uint32_t node = previous_visit(matcher, matcher->query->nodes_count); node != NODE_NONE;) {
+        const bool is_skipped = !matcher->nodes[node].matches;
         if (!is_skipped && is_scored_word(matcher, node)) {
             sum += matcher->nodes[node].score;
             if (scoring->scorer == SCORER_TFIDF && later_word != NODE_NONE) {
@@ -298,6 +297,7 @@ static double sum_scores(const struct scoring *scoring) {
             }
             later_word = node;
         }
+        node = previous_visit(matcher, is_skipped ? match_first_node(matcher, node) : node);
     }
     if (scoring->scorer == SCORER_TFIDF && scoring->row->frequency_max > 0) {
         sum = sum / (double)scoring->row->frequency_max / fmax(1, floor(sqrt(squared_distances)));
@@ -324,14 +324,8 @@ double matcher_score(struct matcher *matcher, uint32_t row, enum search_scorer s
                               .row = index_row_at(matcher->index, row),
                               .scorer = scorer,
                               .counts = counts};
-    uint64_t signature[SIGNATURE_WORDS];
-    if (matcher->scored_words_count > FEW_WORDS_MAX) {
-        memset(signature, 0, sizeof(signature));
-        for (uint32_t i = 0; i < scoring.row->cells_count; i++) {
-            const uint32_t cell = scoring.row->cells[i];
-            signature[cell / 64 % SIGNATURE_WORDS] |= UINT64_C(1) << cell % 64;
-        }
-        scoring.signature = signature;
+    if (matcher->maps_terms) {
+        match_terms_find(matcher, scoring.row);
     }
     match_scored_nodes(&scoring);
     const double score = sum_scores(&scoring) * matcher->definition->score;

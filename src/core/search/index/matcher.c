@@ -3,10 +3,13 @@
 #include "base/units.h"
 #include "core/search/index/match_plan.h"
 #include "core/search/index/match_row.h"
+#include "core/search/index/match_terms.h"
 
 #define ROW_WORK 3
 #define PAGES_PER_WORK 4
-#define PREFETCHED_TEXT_LINES 5
+#define PREFETCHED_TEXT_LINES 6
+/* Scoring looks for this many whole words one by one. */
+#define FEW_WORDS_MAX 2
 
 /* ---- lifecycle ---- */
 
@@ -48,7 +51,10 @@ static void find_scored_words(struct matcher *matcher) {
             known->counts_at = matcher->counts_length;
             matcher->counts_length += node->affix == QUERY_WHOLE ? WORD_FORMS : 0;
             matcher->scored_words_count++;
+            matcher->maps_terms |=
+                node->affix == QUERY_PREFIX || matcher->scored_words_count > FEW_WORDS_MAX;
         }
+        matcher->visits[i] = known->has_scored_words;
         if (known->has_scored_words && known->parent != NODE_NONE) {
             matcher->nodes[known->parent].has_scored_words = true;
         }
@@ -56,13 +62,15 @@ static void find_scored_words(struct matcher *matcher) {
 }
 
 struct matcher *matcher_new(const struct query *query, const struct index_definition *definition) {
-    const size_t nodes_bytes = query->nodes_count * sizeof(struct match_node);
-    struct matcher *matcher = memory_alloc_zeroed(sizeof(*matcher) + nodes_bytes +
-                                                  query->nodes_count * sizeof(struct condition));
+    const size_t node_bytes =
+        sizeof(struct match_node) + sizeof(struct condition) + sizeof(uint8_t);
+    struct matcher *matcher =
+        memory_alloc_zeroed(sizeof(*matcher) + query->nodes_count * node_bytes);
     matcher->query = query;
     matcher->definition = definition;
     matcher->nodes = (struct match_node *)(matcher + 1);
     matcher->conditions = (struct condition *)(matcher->nodes + query->nodes_count);
+    matcher->visits = (uint8_t *)(matcher->conditions + query->nodes_count);
     for (uint32_t i = 0; i < definition->fields_count; i++) {
         matcher->text_fields_count +=
             definition->fields[i].type == INDEX_TEXT && !definition->fields[i].is_unsearchable;
@@ -76,6 +84,7 @@ struct matcher *matcher_new(const struct query *query, const struct index_defini
 void matcher_free(struct matcher *matcher) {
     if (matcher != NULL) {
         match_plan_reset(matcher);
+        match_terms_free(matcher->terms);
         memory_free(matcher);
     }
 }
@@ -100,6 +109,24 @@ bool matcher_accepts(struct matcher *matcher, uint32_t row) {
         match_row(matcher, matcher->query->nodes_count - 1, index_row_at(matcher->index, row));
     matcher->work = 0;
     return accepts;
+}
+
+bool matcher_still_accepts(struct matcher *matcher, uint32_t row) {
+    return index_shows_row(matcher->index, row) &&
+           (index_row_at(matcher->index, row)->version <= matcher->found_version ||
+            matcher_accepts(matcher, row));
+}
+
+void matcher_prefetch(const struct matcher *matcher, uint32_t row) {
+    if (index_shows_row(matcher->index, row)) {
+        const char *start = (const char *)index_row_at(matcher->index, row);
+        const size_t lines = matcher->scored_words_count > 0 ? PREFETCHED_TEXT_LINES : 2;
+        for (size_t i = 0; i < lines; i++) {
+            __builtin_prefetch(start + i * CACHE_LINE_BYTES);
+        }
+    }
+    /* GCC removes the calls of a function that only prefetches. */
+    __asm__ volatile("");
 }
 
 /* Returns the first page from this one on that may have a matching row. */
@@ -145,18 +172,6 @@ static bool passes_conditions(struct matcher *matcher, const struct index_row *r
     return true;
 }
 
-/* Prefetches rows that are about to be checked or scored. Words need more than the row's start. */
-static void prefetch_rows(const struct matcher *matcher, const struct id_page *page,
-                          uint64_t rows) {
-    const size_t lines = matcher->scored_words_count > 0 ? PREFETCHED_TEXT_LINES : 2;
-    for (; rows != 0; rows &= rows - 1) {
-        for (size_t i = 0; i < lines; i++) {
-            __builtin_prefetch((const char *)page->cells[__builtin_ctzll(rows)] +
-                               i * CACHE_LINE_BYTES);
-        }
-    }
-}
-
 /* The arguments and the result of one matcher_next(). */
 struct walk_step {
     uint32_t cursor;
@@ -174,7 +189,9 @@ static void walk_page(struct matcher *matcher, struct walk_step *step) {
     const uint64_t changed = changed_rows(matcher, page, shown);
     const uint64_t candidates = apply_sets(matcher, number, shown) | changed;
     const uint64_t checked = matcher->is_decided ? changed : candidates;
-    prefetch_rows(matcher, page, matcher->scored_words_count > 0 ? candidates : checked);
+    for (uint64_t left = checked; left != 0; left &= left - 1) {
+        matcher_prefetch(matcher, number * ID_PAGE_IDS + (uint32_t)__builtin_ctzll(left));
+    }
     matcher->work += __builtin_popcountll(candidates) / PAGES_PER_WORK;
     for (uint64_t left = candidates; left != 0; left &= left - 1) {
         const uint32_t cell = (uint32_t)__builtin_ctzll(left);
@@ -197,6 +214,7 @@ size_t matcher_next(struct matcher *matcher, uint32_t *cursor, uint32_t *rows, s
     }
     struct walk_step step = {.cursor = *cursor, .rows_max = rows_max, .work_max = *work_left};
     step.rows = rows;
+    matcher->found_version = matcher->index->version;
     for (uint32_t pages = 0; step.count < rows_max && (pages == 0 || matcher->work < *work_left);
          matcher->work += pages++ % PAGES_PER_WORK == 0) {
         const uint32_t page = skip_pages(matcher, step.cursor / ID_PAGE_IDS);

@@ -27,6 +27,10 @@ size_t matcher_next(struct matcher *matcher, uint32_t *cursor, uint32_t *rows, s
                     int64_t *work_left);
 /* Whether the row matches. Returns false for a number that no row has. */
 bool matcher_accepts(struct matcher *matcher, uint32_t row);
+/* The same for a row that the last matcher_next() has returned. It checks only a changed row. */
+bool matcher_still_accepts(struct matcher *matcher, uint32_t row);
+/* Prefetches a row that is about to be checked or scored. Accepts any number. */
+void matcher_prefetch(const struct matcher *matcher, uint32_t row);
 
 /* ---- scores ---- */
 

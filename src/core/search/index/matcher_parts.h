@@ -83,6 +83,9 @@ struct matcher {
     uint32_t counts_length;
     bool (*is_hidden)(void *context, struct span key);
     void *hiding_context;
+    bool maps_terms;           /* scoring uses match_terms.h */
+    struct match_terms *terms; /* NULL before its first use */
+    uint8_t *visits;           /* for each node: 1 if it is evaluated for the row being scored */
 
     const struct search_index *index;
     uint64_t serial;
@@ -91,7 +94,8 @@ struct matcher {
     int64_t work; /* of checks, since the caller has last taken it */
 
     enum match_phase phase;
-    uint64_t walk_version; /* of the index, when the walk began */
+    uint64_t walk_version;  /* of the index, when the walk began */
+    uint64_t found_version; /* of the index, at the last matcher_next() */
     uint32_t estimated_count;
     uint64_t candidates;
     bool is_decided; /* all conditions are */

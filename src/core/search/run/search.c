@@ -15,6 +15,8 @@
  * at first. */
 #define BLOCK_ROWS_MIN 32
 #define BLOCK_ROWS_MAX 1024
+/* How many candidates ahead a row is prefetched. */
+#define PREFETCHED_ROWS 8
 /* The row of a candidate that has been considered. */
 #define ROW_DONE UINT32_MAX
 
@@ -269,11 +271,17 @@ static float distance_max(const struct search *search) {
 /* Considers the rest of the block. With `is_old`, an earlier run has matched its rows. Returns
  * whether the block is done. */
 static bool consider_block(struct search *search, bool is_old) {
+    /* A vector search rules out most candidates without reading their rows. */
+    size_t prefetched = search->probe == NULL ? search->block_at : search->block_count;
     for (size_t i = search->block_at; i < search->block_count; i++) {
+        for (; prefetched < search->block_count && prefetched <= i + PREFETCHED_ROWS;
+             prefetched++) {
+            matcher_prefetch(search->matcher, search->block[prefetched].row);
+        }
         struct vector_candidate *candidate = &search->block[i];
         const bool is_done = candidate->row == ROW_DONE ||
                              (search->probe != NULL && candidate->low > distance_max(search)) ||
-                             (is_old && !matcher_accepts(search->matcher, candidate->row)) ||
+                             (is_old && !matcher_still_accepts(search->matcher, candidate->row)) ||
                              consider(search, candidate->row);
         candidate->row = is_done ? ROW_DONE : candidate->row;
         search->block_at += is_done && i == search->block_at ? 1 : 0;

@@ -2,7 +2,7 @@
  * matches are those of a brute-force model, and walks in steps keep SCAN's guarantee. A failure
  * names its seed; TARN_TEST_SEED repeats only that one. Further tests cover work and scores. */
 #include "core/search/index/index_upkeep.h"
-#include "core/search/index/matcher.h"
+#include "core/search/index/matcher_parts.h"
 #include "core/search/vectors/vector_column.h"
 #include "core/store/compaction/sweep.h"
 #include "core/store/eviction.h"
@@ -522,6 +522,9 @@ static void check_query(struct store *store, unsigned kind) {
         count_terms(matchers[i], indexes[i], counts[i]);
     }
     CHECK(memcmp(counts[0], counts[1], sizeof(counts[0])) == 0);
+    /* The map of terms must not change any score. */
+    matchers[0]->maps_terms = true;
+    matchers[1]->maps_terms = false;
     for (unsigned key = 0; key < KEYS; key++) {
         uint32_t rows[2];
         if (search_index_find_row(indexes[0], span_of_string(keys[key]), &rows[0])) {
@@ -587,6 +590,10 @@ static void check_walk(struct store *store, unsigned kind, bool is_disturbed) {
         matches_count += count;
         if (is_disturbed) {
             disturb(store, kind, always_matched);
+            matcher_attach(matcher, settled(store, kind));
+            for (size_t i = 0; i < count; i++) {
+                CHECK(matcher_still_accepts(matcher, rows[i]) == matcher_accepts(matcher, rows[i]));
+            }
         }
     }
     for (unsigned key = 0; key < KEYS; key++) {
