@@ -267,7 +267,7 @@ static double distance_of(const struct scoring *scoring, const uint32_t words[2]
         for (size_t at = 0; at < run.count; at++) {
             position++;
             for (int i = 0; i < 2; i++) {
-                if (counts[i] &&
+                if (counts[i] && match_terms_allow(matcher->terms, words[i], run.cells[at]) &&
                     word_test_finds(&tests[i],
                                     (struct cell_run){.cells = run.cells + at, .count = 1})) {
                     last[i] = position;
@@ -324,6 +324,8 @@ double matcher_score(struct matcher *matcher, uint32_t row, enum search_scorer s
                               .row = index_row_at(matcher->index, row),
                               .scorer = scorer,
                               .counts = counts};
+    /* distance_of() needs the map. */
+    matcher->maps_terms |= scorer == SCORER_TFIDF && matcher->scored_words_count > 1;
     if (matcher->maps_terms) {
         match_terms_find(matcher, scoring.row);
     }

@@ -522,9 +522,6 @@ static void check_query(struct store *store, unsigned kind) {
         count_terms(matchers[i], indexes[i], counts[i]);
     }
     CHECK(memcmp(counts[0], counts[1], sizeof(counts[0])) == 0);
-    /* The map of terms must not change any score. */
-    matchers[0]->maps_terms = true;
-    matchers[1]->maps_terms = false;
     for (unsigned key = 0; key < KEYS; key++) {
         uint32_t rows[2];
         if (search_index_find_row(indexes[0], span_of_string(keys[key]), &rows[0])) {
@@ -532,6 +529,12 @@ static void check_query(struct store *store, unsigned kind) {
             const bool accepts = matcher_accepts(matchers[0], rows[0]);
             const enum search_scorer scorer = key % 2 == 0 ? SCORER_BM25 : SCORER_TFIDF;
             CHECK(accepts == model_matches(&model, &documents[key]));
+            /* The map of terms must not change any score. */
+            matchers[0]->maps_terms = true;
+            matchers[1]->maps_terms = false;
+            for (uint32_t node = 0; node < model.query.nodes_count; node++) {
+                matchers[1]->visits[node] = matchers[1]->nodes[node].has_scored_words;
+            }
             CHECK(!accepts || matcher_score(matchers[0], rows[0], scorer, counts[0]) ==
                                   matcher_score(matchers[1], rows[1], scorer, counts[1]));
         }
