@@ -4,6 +4,7 @@ replica, the check before a move, undo and restore, and what clients ask first."
 import os
 import struct
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 from typing import Any, List, Sequence, Union
@@ -14,7 +15,7 @@ from compat.server import REDIS_SERVER
 from foreign_data_test import server_log
 from restore_test import rdb_file, rdb_string
 from tarn_cluster.fingerprint import read_fingerprints
-from tarn_cluster.link import Access, NodeError, Word
+from tarn_cluster.link import Access, Link, NodeError, Word
 from tarn_cluster.source_types import check_types
 from tarn_cluster.wire import Wire, encode
 from undo_test import IN_CLUSTER, TARN_SERVER, TOP, Node, Tools
@@ -185,9 +186,28 @@ class ModuleTypes(Tools):
         self.tool("restore", backup, "--yes", "--server", TARN_SERVER)
         self.assertEqual(documents(), [2, b"doc:2", b"doc:3"])
 
+    def check_all_steps_of_a_drop_are_undone(self, node: Node) -> None:
+        """Another client writes while FT.DROPINDEX DD runs. --keep-newer keeps those writes, and restores all documents."""
+        for owner in self.primaries():
+            owner.ask_each([("HSET", f"doc:{n}", "n", n) for n in range(3000)])
+        self.assertEqual(node.ask("FT.SEARCH", "books", "*", "LIMIT", 0, 0), [3000])
+        written = 0
+        with closing(Link(node.address, Access())) as dropper, ThreadPoolExecutor(1) as pool:
+            drop = pool.submit(dropper.ask, "FT.DROPINDEX", "books", "DD")
+            while not written or not drop.done():
+                written += 1
+                for owner in self.primaries():
+                    owner.ask_each([("SET", f"newer:{written}", 1)])
+            drop.result()
+        said = self.tool("undo", "--before", "FT.DROPINDEX", "--keep-newer", "--yes")
+        self.assertIn("3,000 keys recreated, 0 overwritten and 0 removed", said)
+        self.assertEqual(sum(len(owner.ask("KEYS", "newer:*")) for owner in self.primaries()), written)
+        self.assertEqual(node.ask("FT.SEARCH", "books", "*", "LIMIT", 0, 0), [3000])
+
     def test_undo_and_restore_bring_search_indexes_back_to_a_server(self) -> None:
         node = self.start()
         self.check_indexes_come_back(node)
+        self.check_all_steps_of_a_drop_are_undone(node)
         node.ask("ACL", "SETUSER", "default", "-@search")
         said = self.tool("undo", "--to", self.moment(), "--yes")
         self.assertIn("search indexes are neither compared nor recreated", said)
@@ -196,6 +216,7 @@ class ModuleTypes(Tools):
     def test_undo_and_restore_bring_search_indexes_back_to_a_cluster(self) -> None:
         self.create(2)
         self.check_indexes_come_back(self.nodes[0])
+        self.check_all_steps_of_a_drop_are_undone(self.nodes[0])
 
     def test_a_filter_of_valkey_compares_equal_to_its_copy(self) -> None:
         valkey = mock.Mock()

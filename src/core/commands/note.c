@@ -132,6 +132,11 @@ static const char *bare_name(enum note_kind kind) {
                                      : NULL;
 }
 
+/* Whether this kind of note has the fields of struct note_change. */
+static bool describes_command(enum note_kind kind) {
+    return kind == NOTE_CHANGE || kind == NOTE_PART || kind == NOTE_STEP;
+}
+
 bool note_read(const struct effect *effect, struct note *note) {
     if (!note_is(effect) || effect->value.length == 0) {
         return false;
@@ -139,7 +144,7 @@ bool note_read(const struct effect *effect, struct note *note) {
     struct span rest = span_of(effect->value.bytes + 1, effect->value.length - 1);
     const enum note_kind kind = (enum note_kind)(unsigned char)effect->value.bytes[0];
     *note = (struct note){.kind = kind};
-    if (kind == NOTE_CHANGE || kind == NOTE_PART) {
+    if (describes_command(kind)) {
         return take_change(&rest, &note->change);
     }
     if (kind == NOTE_TRANSFER) {
@@ -221,7 +226,7 @@ struct effect note_effect(const struct note *note, struct buffer *room) {
     ASSERT(room->length == 0);
     ASSERT(note->kind != NOTE_PADDING);
     buffer_append_byte(room, (char)note->kind);
-    if (note->kind == NOTE_CHANGE || note->kind == NOTE_PART) {
+    if (describes_command(note->kind)) {
         put_change(room, &note->change);
     } else if (note->kind == NOTE_SLOTS) {
         struct slot_set difference = note->slots_after;
@@ -336,6 +341,7 @@ void note_append_fields(struct buffer *text, const struct note *note) {
         buffer_format(text, " clock_step_ms=%" PRId64, note->clock.to_ms - note->clock.from_ms);
         return;
     }
+    buffer_append_string(text, note->kind == NOTE_STEP ? " step" : "");
     append_text(text, "command", note->change.command);
     append_text(text, "arguments", note->change.arguments);
     append_text(text, "client", note->change.client);

@@ -6,6 +6,8 @@
  *            follows the change's effects, in their group
  *   part     the same for a part of a cross-shard transaction that is not large itself, although
  *            the whole transaction may be
+ *   step     that its group continues a command that runs in steps. The command's first step has
+ *            a change note with the same texts
  *   slots    which slots the shard had whole, from the slots note before it up to this one
  *   undo     the effects from undo_begin to undo_end in one frame are an undo's, not a client's
  *   transfer that slots came from or went to another shard (tools/diverged_owners.h)
@@ -19,6 +21,7 @@
  *   KIND     BEHIND THE FIRST BYTE
  *   change   keys, then the texts command, arguments, client, name and user
  *   part     as for change
+ *   step     as for change
  *   slots    the set `slots`, then the set of slots in which `slots_after` differs from it;
  *            then `sharded` and `sharded_after`, unless both are {0}: the byte 1 and their
  *            thresholds if both have one, or else the byte 2 and both sets (database_set.h)
@@ -63,6 +66,7 @@ enum note_kind {
     NOTE_PART = 6,
     NOTE_TRANSFER = 7,
     NOTE_CLOCK = 8,
+    NOTE_STEP = 9,
 };
 
 /* A change in the ownership of slots, as seen by the shard that logs it. The WAL stores these

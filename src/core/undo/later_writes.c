@@ -89,6 +89,8 @@ struct reading {
     uint64_t groups; /* that have begun since the moment */
     bool is_after_until;
     bool is_in_undo;
+    bool is_in_step;           /* the group continues the command at the moment */
+    struct buffer stepping;    /* identifies that command, while it may have further steps */
     int64_t noted_ms;          /* the time of the last slots note, or of the moment */
     struct slot_set importing; /* MIGRATE has brought keys, and the slots are not whole yet */
     struct slot_set covered;   /* the slots of the cover's last line */
@@ -118,11 +120,55 @@ static void follow_slots(struct reading *reading, const struct note *note, int64
     slot_set_keep(&reading->cover->always, &note->slots_after);
 }
 
+/* Appends what all notes of one request have in common. */
+static void identify(const struct note_change *change, struct buffer *text) {
+    const struct span parts[] = {change->command, change->arguments, change->client};
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+        buffer_append_span(text, parts[i]);
+        buffer_append_byte(text, '\n');
+    }
+}
+
+/* Whether the note is of the command at the moment, or of a repetition by the same client. */
+static bool is_of_stepping(const struct reading *reading, const struct note_change *change) {
+    struct buffer text = BUFFER_EMPTY;
+    identify(change, &text);
+    const bool is_same = span_equal(buffer_span(&text), buffer_span(&reading->stepping));
+    buffer_free(&text);
+    return is_same;
+}
+
+/* Whether a group continues the command at the moment. `rest` follows the group's first record. */
+static bool is_later_step(const struct reading *reading, struct span rest) {
+    struct effect_record record;
+    struct note note;
+    while (reading->stepping.length > 0 && effect_read(&rest, &record) == EFFECT_READ_DONE &&
+           record.is_joined) {
+        if (note_read(&record.effect, &note) && note.kind == NOTE_STEP) {
+            return is_of_stepping(reading, &note.change);
+        }
+    }
+    return false;
+}
+
+/* Begins to look for the steps of the command at the moment, or stops when it is sent again. */
+static void follow_change(struct reading *reading, const struct note_change *change) {
+    if (reading->plan->begins_with_damage && reading->groups == 1 &&
+        span_is(change->command, "ft.dropindex")) {
+        identify(change, &reading->stepping);
+    } else if (reading->stepping.length > 0 && is_of_stepping(reading, change)) {
+        buffer_clear(&reading->stepping);
+    }
+}
+
+/* Updates the reading with a note of any kind. */
 static void take_note(struct reading *reading, const struct note *note, int64_t time_ms) {
     if (note->kind == NOTE_SLOTS && reading->plan->moment->has_slots) {
         follow_slots(reading, note, time_ms);
     } else if (note->kind == NOTE_UNDO_BEGIN || note->kind == NOTE_UNDO_END) {
         reading->is_in_undo = note->kind == NOTE_UNDO_BEGIN;
+    } else if (note->kind == NOTE_CHANGE) {
+        follow_change(reading, &note->change);
     }
 }
 
@@ -130,7 +176,7 @@ static void take_note(struct reading *reading, const struct note *note, int64_t 
  * back in turn. */
 static void take_write(struct reading *reading, const struct effect_record *record) {
     struct later_writes *writes = reading->writes;
-    writes->is_damage = !reading->is_after_until || reading->is_in_undo ||
+    writes->is_damage = !reading->is_after_until || reading->is_in_undo || reading->is_in_step ||
                         (reading->plan->begins_with_damage && reading->groups == 1);
     later_writes_mark(writes, record);
     if (record->effect.event == EVENT_RESTORE_ID && record->slot != EFFECT_NODE_SLOT) {
@@ -148,7 +194,10 @@ static bool read_frame(struct reading *reading, const struct oplog_frame *frame)
     reading->is_in_undo = false;
     while ((status = effect_read(&rest, &record)) == EFFECT_READ_DONE) {
         reading->is_after_until = frame->position >= reading->plan->until;
-        reading->groups += !record.is_joined;
+        if (!record.is_joined) {
+            reading->groups++;
+            reading->is_in_step = is_later_step(reading, rest);
+        }
         if (note_read(&record.effect, &note)) {
             take_note(reading, &note, frame->time_ms);
         } else {
@@ -184,5 +233,6 @@ bool later_writes_read(struct later_writes *writes, const struct later_writes_pl
         is_sound = read_frame(&reading, &frame);
     }
     add_cover(&reading, &writes->whole);
+    buffer_free(&reading.stepping);
     return log_cursor_close(&cursor) && is_sound;
 }

@@ -11,6 +11,9 @@
  *                     writes of clients that a move passes on are in the source's log, too
  *   MIGRATE           RESTORE in a slot that is not whole. See also KEY_MARK_DELETED_IN_MOVE
  *
+ * FT.DROPINDEX DD runs in steps. If the damage begins with its first step, the later steps are
+ * damage too, but the writes between them are not. Step notes tell them apart.
+ *
  * A flush or a swap counts as a write of every name in its databases.
  *
  * Thread: any. later_writes_read() blocks.
@@ -38,7 +41,7 @@ struct later_writes_plan {
     const struct moment *moment;
     /* The damage ends before the frame at this position ... */
     uint64_t until;
-    bool begins_with_damage; /* ... but includes the group at the moment */
+    bool begins_with_damage; /* ... but includes the command at the moment */
     const struct past_pace *pace;
     struct buffer *report;
 };

@@ -380,10 +380,14 @@ static enum dispatch_outcome run_search(struct worker *worker, struct connection
     struct call call = call_of(worker, connection, command);
     struct searching searching;
     searching_begin(&searching, worker, connection, command, may_pause);
+    const bool has_begun = searching.host.state != NULL;
     struct execution_timer timer =
         executor_begin(executor, command->command, &connection->reply, true);
     executor_run(executor, &call);
     connection->flags |= CONNECTION_FOLLOWS;
+    if (has_begun && call.changes > 0 && gate_is_write(&call)) {
+        notes_add_step(worker, connection, command, call.changes);
+    }
     if (searching.host.lacks_memory) {
         reply_error(&connection->reply, SEARCHING_LACKS_MEMORY);
     } else if (searching.host.is_unfinished) {

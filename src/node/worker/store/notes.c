@@ -233,6 +233,14 @@ void notes_end_command(struct worker *worker, const struct connection *connectio
     }
 }
 
+void notes_add_step(struct worker *worker, const struct connection *connection,
+                    const struct queued_command *command, uint64_t keys) {
+    struct description text = describe(connection, command, 0);
+    text.change.keys = keys;
+    add_note(worker, &(struct note){.kind = NOTE_STEP, .change = text.change});
+    description_free(&text);
+}
+
 void notes_end_part(struct worker *worker, const struct connection *connection,
                     const struct queued_command *command, uint32_t shards) {
     if (!worker->gate.group.is_watched || worker->notes.group_keys.runs * shards <= NOTE_KEYS_MIN) {

@@ -82,6 +82,10 @@ static inline bool notes_may_be_due(const struct worker *worker) {
  * for each argument that nobody may see. */
 void notes_end_command(struct worker *worker, const struct connection *connection,
                        const struct queued_command *command, uint64_t redacted);
+/* A command that runs in steps has changed data in a step after its first one. Adds a step note to
+ * the open group. */
+void notes_add_step(struct worker *worker, const struct connection *connection,
+                    const struct queued_command *command, uint64_t keys);
 /* A group ends that no client has asked for. `origin` has the texts, and gets the keys. */
 void notes_end_group(struct worker *worker, const struct note_change *origin);
 /* A shard has run its part of a cross-shard request that wrote to at most `shards` shards. The note
