@@ -201,13 +201,25 @@ class ModuleTypes(Tools):
             drop.result()
         said = self.tool("undo", "--before", "FT.DROPINDEX", "--keep-newer", "--yes")
         self.assertIn("3,000 keys recreated, 0 overwritten and 0 removed", said)
+        self.assertNotRegex(said, "_PART|Ignoring")
+        self.assertEqual(self.tool("history").count("FT.DROPINDEX"), 2 * len(self.primaries()))
         self.assertEqual(sum(len(owner.ask("KEYS", "newer:*")) for owner in self.primaries()), written)
         self.assertEqual(node.ask("FT.SEARCH", "books", "*", "LIMIT", 0, 0), [3000])
+
+    def check_only_the_latest_drop_is_undone(self, node: Node) -> None:
+        """A drop without DD follows one with DD."""
+        node.ask("FT.DROPINDEX", "books", "DD")
+        node.ask("FT.CREATE", "books", *SCHEMA)
+        self.moment()
+        node.ask("FT.DROPINDEX", "books")
+        self.assertIn("The search index books was recreated.", self.tool("undo", "--before", "FT.DROPINDEX", "--yes"))
+        self.assertEqual(node.ask("FT.SEARCH", "books", "*"), [0])
 
     def test_undo_and_restore_bring_search_indexes_back_to_a_server(self) -> None:
         node = self.start()
         self.check_indexes_come_back(node)
         self.check_all_steps_of_a_drop_are_undone(node)
+        self.check_only_the_latest_drop_is_undone(node)
         node.ask("ACL", "SETUSER", "default", "-@search")
         said = self.tool("undo", "--to", self.moment(), "--yes")
         self.assertIn("search indexes are neither compared nor recreated", said)
@@ -217,6 +229,7 @@ class ModuleTypes(Tools):
         self.create(2)
         self.check_indexes_come_back(self.nodes[0])
         self.check_all_steps_of_a_drop_are_undone(self.nodes[0])
+        self.check_only_the_latest_drop_is_undone(self.nodes[0])
 
     def test_a_filter_of_valkey_compares_equal_to_its_copy(self) -> None:
         valkey = mock.Mock()

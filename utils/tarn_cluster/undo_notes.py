@@ -46,8 +46,9 @@ class Note(NamedTuple):
 
     @property
     def has_changed(self) -> bool:
-        """The command has changed keys or functions. The note of an undo precedes its writes, and cannot count them."""
-        return self.keys > 0 or self.command in ("UNDO", "FUNCTION")
+        """The command has changed keys, functions or an index. The note of an undo precedes its writes, and cannot count
+        them."""
+        return self.keys > 0 or self.command in ("UNDO", "FUNCTION", "FT.DROPINDEX")
 
 
 class Minute(NamedTuple):
@@ -326,6 +327,8 @@ def own_note(notes: Sequence[Note], latest: Note) -> Optional[Note]:
     """Of one node's notes of a command, the note that belongs to the same change as the latest one of all nodes."""
     if _is_of_run(latest):
         return next((note for note in notes if note.name == latest.name), None)
+    if latest.command == "FT.DROPINDEX":    # Without DD, only one shard has a note.
+        notes = [note for note in notes if note.arguments == latest.arguments]
     if latest.transaction:
         parts = [note for note in notes if note.transaction == latest.transaction]
         if parts:

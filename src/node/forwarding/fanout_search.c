@@ -32,7 +32,7 @@ enum round {
     ROUND_MERGE,  /* the merge's question */
     ROUND_SHOW,   /* DD with an empty part, whose answer is the definition's source */
     ROUND_DELETE, /* DD with that source as its part */
-    ROUND_DROP,   /* FT.DROPINDEX without DD */
+    ROUND_DROP,   /* FT.DROPINDEX with SEARCH_DELETED_WORD in place of DD */
 };
 
 struct search_fanout {
@@ -148,7 +148,12 @@ static void add_request(struct fanout *fanout, struct inlet *inlet) {
     struct queued_command command = fanout_command(fanout);
     const bool may_write = (command.command->command->flags & COMMAND_WRITE) != 0;
     if (own->round == ROUND_ALONE || own->round == ROUND_DROP) {
-        command.args_count -= own->round == ROUND_DROP;
+        struct span drop[] = {command.args[0], command.args[1],
+                              span_of_string(SEARCH_DELETED_WORD)};
+        if (own->round == ROUND_DROP) {
+            command =
+                (struct queued_command){.command = command.command, .args = drop, .args_count = 3};
+        }
         inlet_add_request(inlet, &command, may_write);
         return;
     }

@@ -88,12 +88,15 @@ static void drop_definition(struct call *call) {
 }
 
 /* FT.DROPINDEX without DD. Anybody may drop a definition that does not parse, because it has no
- * prefixes. */
-static void drop_without_documents(struct call *call, const struct catalog_item *item) {
+ * prefixes. The end of a cross-shard DD gets no note, because its parts have one. */
+static void drop_without_documents(struct call *call, const struct catalog_item *item,
+                                   bool ends_dd) {
     struct buffer error = BUFFER_EMPTY;
     struct index_definition *definition = index_definition_parse(item->name, item->source, &error);
     if (definition == NULL || check_prefixes(call, definition, KEY_RIGHT_READ)) {
-        document_deletion_note(call, 0);
+        if (!ends_dd) {
+            document_deletion_note(call, 0);
+        }
         drop_definition(call);
     }
     if (definition != NULL) {
@@ -132,16 +135,17 @@ static void dropindex(struct call *call) {
     const bool is_part = search_is_part(call->args, call->args_count);
     const uint32_t args_count = is_part ? call->args_count - 2 : call->args_count;
     const bool has_dd = args_count == 3 && span_is(call->args[2], "dd");
+    const bool ends_dd = args_count == 3 && span_is(call->args[2], SEARCH_DELETED_WORD);
     if (args_count > 3 || (is_part && !has_dd)) {
         call_reply_wrong_arity(call);
     } else if (item == NULL) {
         search_reply_unknown_index(call, call->args[1]);
     } else if (has_dd) {
         drop_with_documents(call, is_part ? &call->args[4] : NULL);
-    } else if (args_count == 3 && call->args[2].length != 0) {
+    } else if (args_count == 3 && call->args[2].length != 0 && !ends_dd) {
         reply_error(call->reply, "ERR Unknown argument: FT.DROPINDEX takes only DD");
     } else {
-        drop_without_documents(call, item);
+        drop_without_documents(call, item, ends_dd);
     }
 }
 

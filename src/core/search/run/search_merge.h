@@ -10,6 +10,8 @@
 #include "base/protocol/reply.h"
 
 #define SEARCH_PART_WORD "_PART"
+/* Replaces DD in the last round of a cross-shard FT.DROPINDEX DD. */
+#define SEARCH_DELETED_WORD "_DELETED"
 
 struct search_merge;
 

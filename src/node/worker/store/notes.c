@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "core/execute/secrets.h"
+#include "core/search/run/search_merge.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/request/session.h"
 #include "node/worker/state/cluster.h"
@@ -170,7 +171,8 @@ struct description {
     struct buffer client_room;
 };
 
-/* Describes a command and its client. A subcommand counts as the first argument. */
+/* Describes a command and its client. A subcommand counts as the first argument. A shard's part
+ * of an FT command is described as the client sent it. */
 static struct description describe(const struct connection *connection,
                                    const struct queued_command *command, uint64_t redacted) {
     const struct command_entry *entry = command->command;
@@ -180,8 +182,11 @@ static struct description describe(const struct connection *connection,
         args[i] =
             argument_is_redacted(redacted, i) ? span_of_string(REDACTED_TEXT) : command->args[i];
     }
+    const bool is_part = (entry->command->rules & RULE_SEARCHES) != 0 &&
+                         search_is_part(command->args, command->args_count);
     struct description text = {.command_room = BUFFER_EMPTY, .client_room = BUFFER_EMPTY};
-    notes_describe_command(args, command->args_count, &text.change, &text.command_room);
+    notes_describe_command(args, command->args_count - (is_part ? 2 : 0), &text.change,
+                           &text.command_room);
     notes_describe_client(connection, &text.change, &text.client_room);
     return text;
 }
