@@ -46,8 +46,10 @@ def missing_indexes(definitions: Sequence[Definition], link_to: LinkTo) -> List[
         try:
             with closing(link_to(definition.database)) as link:
                 return not definition.exists(link)
-        except NodeError as error:
-            if isinstance(error, RefusedError) and error.is_forbidden:
+        except RefusedError as error:
+            if error.is_forbidden:
                 raise
+            return True
+        except NodeError:
             return True
     return list(filter(is_missing, definitions))
