@@ -147,13 +147,15 @@ static void add_request(struct fanout *fanout, struct inlet *inlet) {
     const struct search_fanout *own = own_of(fanout);
     struct queued_command command = fanout_command(fanout);
     const bool may_write = (command.command->command->flags & COMMAND_WRITE) != 0;
-    if (own->round == ROUND_ALONE || own->round == ROUND_DROP) {
+    if (own->round == ROUND_ALONE) {
+        inlet_add_request(inlet, &command, may_write);
+        return;
+    }
+    if (own->round == ROUND_DROP) {
         struct span drop[] = {command.args[0], command.args[1],
                               span_of_string(SEARCH_DELETED_WORD)};
-        if (own->round == ROUND_DROP) {
-            command =
-                (struct queued_command){.command = command.command, .args = drop, .args_count = 3};
-        }
+        command =
+            (struct queued_command){.command = command.command, .args = drop, .args_count = 3};
         inlet_add_request(inlet, &command, may_write);
         return;
     }
