@@ -172,14 +172,17 @@ class ModuleTypes(Tools):
         self.tool("backup", backup)
         self.flush()
         self.assertIn("The search index books is missing now.", self.tool("diff", "--before", "FLUSHALL"))
-        self.assertNotIn("books", self.tool("undo", "--before", "FLUSHALL", "--match", "doc:2", "--dry-run"))
+        for words in ("--match", "doc:2", "--dry-run"), ("--keys", "-", "--yes"):
+            self.assertIn("index books is missing, and is not recreated",
+                          self.tool("undo", "--before", "FLUSHALL", *words, typed=b"doc:2\n"))
         self.assertIn("The search index books was recreated.", self.tool("undo", "--before", "FLUSHALL", "--yes"))
         self.assertEqual(documents(), [2, b"doc:2", b"doc:3"])
         node.ask("FT.DROPINDEX", "books", "DD")
         self.tool("undo", "--before", "FT.DROPINDEX", "--yes")
         self.assertEqual(documents(), [2, b"doc:2", b"doc:3"])
         self.flush()
-        self.tool("restore", backup, "--yes")
+        self.assertIn("Created the search index books.", self.tool("restore", backup, "--yes"))
+        self.assertIn("Replaced the search index books.", self.tool("restore", backup, "--yes", "--replace"))
         self.assertEqual(documents(), [2, b"doc:2", b"doc:3"])
         self.assertIn("Kept the existing search index books", self.tool("restore", backup, "--yes"))
         self.flush()
@@ -191,7 +194,7 @@ class ModuleTypes(Tools):
         for owner in self.primaries():
             owner.ask_each([("HSET", f"doc:{n}", "n", n) for n in range(3000)])
         self.assertEqual(node.ask("FT.SEARCH", "books", "*", "LIMIT", 0, 0), [3000])
-        written = 0
+        listed, written = self.tool("history").count("FT.DROPINDEX"), 0
         with closing(Link(node.address, Access())) as dropper, ThreadPoolExecutor(1) as pool:
             drop = pool.submit(dropper.ask, "FT.DROPINDEX", "books", "DD")
             while not written or not drop.done():
@@ -202,18 +205,23 @@ class ModuleTypes(Tools):
         said = self.tool("undo", "--before", "FT.DROPINDEX", "--keep-newer", "--yes")
         self.assertIn("3,000 keys recreated, 0 overwritten and 0 removed", said)
         self.assertNotRegex(said, "_PART|Ignoring")
-        self.assertEqual(self.tool("history").count("FT.DROPINDEX"), 2 * len(self.primaries()))
+        self.assertEqual(self.tool("history").count("FT.DROPINDEX"), listed + len(self.primaries()))
         self.assertEqual(sum(len(owner.ask("KEYS", "newer:*")) for owner in self.primaries()), written)
         self.assertEqual(node.ask("FT.SEARCH", "books", "*", "LIMIT", 0, 0), [3000])
 
     def check_only_the_latest_drop_is_undone(self, node: Node) -> None:
-        """A drop without DD follows one with DD."""
+        """A drop without DD follows one with DD. Then the index gets another definition."""
         node.ask("FT.DROPINDEX", "books", "DD")
         node.ask("FT.CREATE", "books", *SCHEMA)
         self.moment()
         node.ask("FT.DROPINDEX", "books")
         self.assertIn("The search index books was recreated.", self.tool("undo", "--before", "FT.DROPINDEX", "--yes"))
         self.assertEqual(node.ask("FT.SEARCH", "books", "*"), [0])
+        point = self.moment()
+        self.assertNotIn("books", self.tool("undo", "--to", point, "--yes"))
+        node.ask("FT.DROPINDEX", "books")
+        node.ask("FT.CREATE", "books", *SCHEMA, "t", "TAG")
+        self.assertIn("index books has another definition now, which is kept", self.tool("undo", "--to", point, "--yes"))
 
     def test_undo_and_restore_bring_search_indexes_back_to_a_server(self) -> None:
         node = self.start()

@@ -51,7 +51,7 @@ class Restore:
         self.restored = 0               # keys
         self.kept_count = 0             # keys that exist in the cluster, and were left alone
         self.kept: Set[Tuple[int, bytes]] = set()   # their databases and names; at least as many as are listed
-        self.notes: List[str] = []      # libraries and indexes that were kept or not compared
+        self.notes: List[str] = []      # what became of indexes; libraries that were kept or not compared
         self.problems: List[str] = []   # why the target lacks, or may lack, a part of the backup
         self.stop = threading.Event()   # ends after the batches under way
         self._shards = shards
@@ -173,12 +173,14 @@ class Restore:
         self._look_again()
         try:
             with closing(self._link(self._owner_of(definition.database, ANCHOR), definition.database)) as link:
-                if definition.exists(link):
+                exists = definition.exists(link)
+                if exists:
                     if not self._wishes.replaces:
                         self.notes.append(f"Kept the existing search {definition.label}; use --replace to overwrite it.")
                         return
                     link.ask("FT.DROPINDEX", definition.name)
                 definition.create(link)
+                self.notes.append(f"{'Replaced' if exists else 'Created'} the search {definition.label}.")
         except NodeError as error:
             self.problems.append(f"Not restored from {shard.path}: the search {definition.label}: {error}")
 

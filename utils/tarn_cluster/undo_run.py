@@ -96,7 +96,9 @@ class Pass:
         self._existing: Optional[Set[bytes]] = set()     # named keys of then or now; None: a node does not tell
         self.failure: Optional[NodeError] = None    # that no other attempt would mend
         self.transactions: Dict[str, Set[int]] = {}     # that were open at the moment, with their slots
-        self.indexes: List[Definition] = []         # of the recovery point, if all keys and the anchor slot are chosen
+        self.indexes: List[Definition] = []         # of the recovery point
+        self.redefined_indexes: List[Definition] = []   # those of them that have another definition now
+        self.covers_indexes = ANCHOR in choice.slots and not choice.patterns and choice.keys is None
         self.stop = jobs.stop
         self._verb, self._jobs, self._shards, self._goal, self._choice = verb, jobs, shards, goal, choice
         self._begun: List[Tuple[UndoJob, int]] = []     # with the number of their slots
@@ -215,14 +217,22 @@ class Pass:
         if self._goal.keeps_newer:
             words += ["KEEPNEWER", *(marks.words(step.owner, step.slots) if marks else self._goal.until_words(step.moment))]
         job = self._run_job(step, words, is_last=False)
-        if ANCHOR in step.slots and not self._choice.patterns and self._choice.keys is None:
-            self.indexes = [Definition(*row) for row in job.status.get("indexes", ()) if self._choice.database in (None, row[0])]
+        if ANCHOR in step.slots or ANCHOR not in self._choice.slots:    # Other shards have copies of the definitions.
+            self._read_indexes(job)
         if "existing" not in job.status:
             self._existing = None
         elif (existing := self._existing) is not None:
             existing.update([key for key, sign in zip(self._choice.names(step.slots), job.status["existing"].decode())
                              if sign == "1"])
         return (self._run_job(step, words, is_last=True) if _has_made_room(job) else job).slots("left")
+
+    def _read_indexes(self, job: UndoJob) -> None:
+        """Takes the search indexes of the chosen databases from a finished job."""
+        indexes = [Definition(*row) for row in job.status.get("indexes", ()) if self._choice.database in (None, row[0])]
+        sources = {(database, name): source for database, name, source in job.status.get("current_indexes", ())}
+        self.indexes = indexes
+        self.redefined_indexes = [index for index in indexes
+                                  if sources.get((index.database, index.name), index.source) != index.source]
 
     def _slots_words(self, step: Step) -> List[Word]:
         return [] if self._shards.is_single else ["SLOTS", slot_ranges(step.slots)]

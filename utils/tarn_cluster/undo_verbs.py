@@ -148,7 +148,8 @@ class UndoRun:
             self.say(f"Different now: {count_text(count, 'key')}." if count else
                      f"No key is different now{', apart from newer ones' if goal.keeps_newer else ''}.",
                      *self._remarks(compared), *self._left_lines(compared.left, "Not compared:"), *functions.lines(),
-                     *(f"The search {index.label} is missing now." for index in indexes))
+                     *(f"The search {index.label} is missing now." for index in indexes),
+                     *(f"The search {index.label} has another definition now." for index in compared.redefined_indexes))
         return NOT_FINISHED if compared.left else 0
 
     def undo(self) -> int:
@@ -173,7 +174,7 @@ class UndoRun:
         self.say(*self._remarks(first),
                  *self._left_lines({slot: reason for slot, reason in first.left.items() if slot not in known},
                                    "Warning: not compared:"))
-        indexes = self._missing_indexes(first)
+        indexes = self._indexes_to_create(first)
         self.say(*(f"This recreates the search {index.label}." for index in indexes))
         if not first.count(*DIFFERENT, "no_room") and not functions.are_different and not indexes:
             self.say(f"There is nothing to undo{' in the other slots' if first.left else ''}.")
@@ -440,6 +441,17 @@ class UndoRun:
                 self._say_named(self._warnings[-1])
             return []
 
+    def _indexes_to_create(self, work: Pass) -> List[Definition]:
+        """Returns the search indexes that an undo recreates, and warns about those that it leaves different."""
+        missing = self._missing_indexes(work)
+        self.say(*(f"Warning: the search {index.label} has another definition now, which is kept. To restore the earlier one, "
+                   "drop the index without DD, and undo all keys to the same point in time." for index in work.redefined_indexes))
+        if work.covers_indexes:
+            return missing
+        self.say(*(f"Warning: the search {index.label} is missing, and is not recreated, because only some keys are selected. "
+                   "Use FT.CREATE, or undo all keys." for index in missing))
+        return []
+
     def _create_index(self, index: Definition) -> bool:
         """Creates a search index again, and tells the user. Returns whether that has worked."""
         try:
@@ -470,7 +482,7 @@ class UndoRun:
         if not work.is_counted:
             self.say("These counts may be too low, because the connection to a node was lost during the undo.")
         self.say(*self._remarks(work), *self._left_lines(work.left, "Not undone:"))
-        indexes = [] if work.stop.is_set() else self._missing_indexes(work)
+        indexes = [] if work.stop.is_set() else self._indexes_to_create(work)
         lacks_indexes = False in [self._create_index(index) for index in indexes]
         is_half = lacks_functions or lacks_indexes or work.stop.is_set() or work.count("no_room") > 0 \
             or any(not reason.startswith((NO_SOURCE, NO_MARKS)) for reason in work.left.values())

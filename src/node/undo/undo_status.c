@@ -166,6 +166,16 @@ static void reply_indexes(struct reply *reply, struct span catalog) {
     reply_array_at(reply, mark, count);
 }
 
+/* Writes the node's index definitions as they are now, if the finished job has some to compare. */
+static void reply_current_indexes(struct reply *reply, const struct undo_job *job) {
+    struct buffer catalog = BUFFER_EMPTY;
+    if (job->state == UNDO_DONE && job->catalog.length > 0) {
+        index_catalog_write(keyspace_catalog(job->server->node.keyspace), &catalog);
+    }
+    reply_indexes(reply, buffer_span(&catalog));
+    buffer_free(&catalog);
+}
+
 /* Writes id and slots of each transaction over shards that was open at the moment. */
 static void reply_open_parts(struct reply *reply, struct span lines) {
     const struct reply_mark mark = reply_mark_here(reply);
@@ -214,6 +224,7 @@ void undo_status_reply(const struct undo_job *job, struct reply *reply) {
     reply_bulk_string(field(&fields, "offset"), job->offset);
     reply_bulk(field(&fields, "steps"), buffer_span(&job->steps));
     reply_indexes(field(&fields, "indexes"), buffer_span(&job->catalog));
+    reply_current_indexes(field(&fields, "current_indexes"), job);
     reply_map_at(reply, mark, fields.count);
 }
 
