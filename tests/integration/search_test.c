@@ -209,6 +209,32 @@ START_TEST(unfinished_search_ends_with_its_connection_or_its_permission) {
 }
 END_TEST
 
+START_TEST(filling_pauses_above_maxmemory_and_resumes) {
+    struct rig rig = rig_start(_i, NULL);
+    redisContext *client = rig.client;
+    const char *refusal = "-OOM The search index 'late' is incomplete";
+    fill(client, 300, 1);
+    EXPECT(client, "[:300]", "FT.SEARCH i * LIMIT 0 0");
+    EXPECT(client, "+OK", "MULTI");
+    EXPECT(client, "+QUEUED", "FT.CREATE late SCHEMA g TAG");
+    EXPECT(client, "+QUEUED", "FT.CREATE dropped SCHEMA g TAG");
+    EXPECT(client, "+QUEUED", "CONFIG SET maxmemory 1");
+    EXPECT(client, "[+OK +OK +OK]", "EXEC");
+    EXPECT_PART(client, refusal, "FT.SEARCH late *");
+    EXPECT_PART(client, refusal, "EVAL return(redis.call('FT.SEARCH','late','*')) 0");
+    EXPECT(client, "+OOM: paused until memory is available",
+           "EVAL local\ti=redis.call('FT.INFO','late');return(i[#i][8]) 0");
+    EXPECT(client, "[:300]", "FT.SEARCH i * LIMIT 0 0");
+    EXPECT_PART(client, "-OOM", "FT.DROPINDEX dropped DD");
+    EXPECT(client, "+OK", "FT.DROPINDEX dropped");
+    server_expect_log(&rig.server, "index 'late' is paused");
+    ck_assert_uint_eq(server_log_count(&rig.server, "index 'late' is paused"), 1);
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 0");
+    EXPECT(client, "[:300]", "FT.SEARCH late * LIMIT 0 0");
+    rig_stop(&rig);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         replies_have_the_shapes_of_redisearch,
@@ -216,6 +242,7 @@ int main(void) {
         user_finds_only_the_keys_that_its_selector_for_the_command_may_read,
         values_on_disk_are_fetched_ahead_and_stay_cold,
         unfinished_search_ends_with_its_connection_or_its_permission,
+        filling_pauses_above_maxmemory_and_resumes,
     };
     return unit_run(server_suite("search", tests, UNIT_COUNT(tests)));
 }

@@ -113,7 +113,7 @@ bool document_deletion_run(struct call *call, struct index_definition *definitio
     if (delete_in_stores(call, deletion, host)) {
         return true;
     }
-    if (!host->may_pause) {
+    if (!host->may_pause && !host->lacks_memory) {
         reply_error(call->reply, "TRYAGAIN A cross-shard transaction has locked a document");
         return false;
     }

@@ -98,6 +98,7 @@ static void add_statistics(const struct call *call, uint64_t *sums) {
     sums[SUM_BYTES] = statistics.bytes;
     sums[SUM_VECTOR_BYTES] = statistics.vector_bytes;
     sums[SUM_KEYS_TO_SCAN] = statistics.keys_to_scan;
+    sums[SUM_PAUSED] = statistics.paused;
     sums[SUM_KEYS] = keyspace_keys(call->environment->keyspace, call->database);
 }
 

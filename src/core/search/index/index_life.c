@@ -189,6 +189,7 @@ void search_index_count(const struct search_index *index, struct index_statistic
     sum->records += index->vocabulary.postings_count;
     sum->failures += index->failures;
     sum->bytes += index->heap_bytes;
+    sum->paused += search_index_lacks_memory(index);
     sum->keys_to_scan += index_keys_to_scan(index);
     for (uint32_t i = 0; i < index->definition->fields_count; i++) {
         const enum index_field_type type = index->definition->fields[i].type;

@@ -90,8 +90,9 @@ struct search_index {
         bool is_at_keys;       /* its rows have been checked */
         uint64_t key_position; /* in the slot's table */
     } scan;
-    bool is_memory_scarce; /* as of the last settling */
-    int64_t clock_ms;      /* the store's latest time */
+    enum index_memory store_memory; /* see search_indexes_set_memory() */
+    enum index_memory memory;       /* what applied to the last settling */
+    int64_t clock_ms;               /* the store's latest time */
     struct index_fetch *fetch;
     struct cold_waker waker;
 

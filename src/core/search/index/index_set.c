@@ -16,6 +16,7 @@ struct index_set {
     int64_t idle_ms; /* a step has nothing to do before this time of the store */
     struct indexer *indexer;
     struct cold_waker waker;
+    enum index_memory memory;
 };
 
 static struct index_set *set_of(const struct store *store) {
@@ -32,6 +33,7 @@ static struct search_index *create(struct store *store, const struct index_wante
     struct search_index *index = index_new(store, wanted);
     index->indexer = set_of(store)->indexer;
     index->waker = set_of(store)->waker;
+    index->store_memory = set_of(store)->memory;
     index->serial = random_next(&store->random);
     return index;
 }
@@ -203,6 +205,16 @@ void search_indexes_set_waker(struct store *store, struct cold_waker waker) {
     }
 }
 
+void search_indexes_set_memory(struct store *store, enum index_memory memory) {
+    struct index_set *set = set_of(store);
+    if (set != NULL && set->memory != memory) {
+        set->memory = memory;
+        for (size_t i = 0; i < set->count; i++) {
+            set->indexes[i]->store_memory = memory;
+        }
+    }
+}
+
 bool search_indexes_step(struct store *store, int64_t *work_left) {
     struct index_set *set = set_of(store);
     if (set == NULL || store->now_ms < set->idle_ms) {
@@ -221,7 +233,7 @@ bool search_indexes_step(struct store *store, int64_t *work_left) {
         }
         const int64_t work_ms = index_next_work_ms(index);
         has_work |= work_ms <= store->now_ms;
-        /* An index that waits for the disk is looked at in every step. */
+        /* An index that waits for the disk or for memory is looked at in every step. */
         const int64_t idle_ms = is_settled ? work_ms : INT64_MIN;
         set->idle_ms = idle_ms < set->idle_ms ? idle_ms : set->idle_ms;
     }

@@ -1,10 +1,12 @@
 #include "core/search/index/index_upkeep.h"
 
 #include "base/headroom.h"
+#include "base/logger.h"
 #include "core/search/document/document.h"
 #include "core/search/index/index_fetch.h"
 #include "core/search/index/index_rows.h"
 #include "core/search/index/indexer.h"
+#include "core/search/syntax/syntax_error.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hidden_slots.h"
 
@@ -277,8 +279,21 @@ uint64_t index_keys_to_scan(const struct search_index *index) {
 
 /* ---- settling ---- */
 
-bool search_index_lacks_memory(const struct search_index *index) {
-    if (!index->is_memory_scarce || !index->scan.is_at_keys) {
+/* Returns the state of memory for one settling. A caller that may block cannot wait for memory. */
+static enum index_memory memory_for(const struct search_index *index, bool may_block) {
+    if (index->stale_count == 0) {
+        return INDEX_MEMORY_AVAILABLE;
+    }
+    if (may_block) {
+        return index->store_memory == INDEX_MEMORY_LACKING ? INDEX_MEMORY_LACKING
+                                                           : INDEX_MEMORY_AVAILABLE;
+    }
+    return headroom_fits(AVAILABLE_BYTES_MIN) ? index->store_memory : INDEX_MEMORY_LACKING;
+}
+
+/* Whether the scan has come to keys that it must not take up now. */
+static bool scan_needs_memory(const struct search_index *index) {
+    if (index->memory == INDEX_MEMORY_AVAILABLE || !index->scan.is_at_keys) {
         return false;
     }
     const struct table *table = store_table(
@@ -286,11 +301,25 @@ bool search_index_lacks_memory(const struct search_index *index) {
     return table != NULL && table->element_count > 0;
 }
 
+bool search_index_lacks_memory(const struct search_index *index) {
+    return index->memory == INDEX_MEMORY_LACKING && scan_needs_memory(index);
+}
+
+/* Logs the first pause. The stores share the definition, so only one of them does. */
+static void warn_if_paused(const struct search_index *index) {
+    struct index_definition *definition = index->definition;
+    if (search_index_lacks_memory(index) && !atomic_exchange(&definition->has_warned, true)) {
+        log_warning("Building the search index '%.*s' is paused for lack of memory, and its "
+                    "searches fail. " SEARCH_MEMORY_REMEDIES,
+                    SYNTAX_SHOWN(definition->name));
+    }
+}
+
 /* The scan goes on while a fetch is read, until it has found the rows of the next one. */
 static bool may_scan(const struct search_index *index) {
     return index->stale_count > 0 &&
            queued(index, ROWS_COLD) < (uint64_t)2 * INDEX_FETCH_ROWS_MAX &&
-           !search_index_lacks_memory(index);
+           !scan_needs_memory(index);
 }
 
 int64_t index_next_work_ms(const struct search_index *index) {
@@ -303,8 +332,7 @@ bool search_index_settle(struct search_index *index, int64_t due_ms, int64_t *wo
     const bool may_block = *work_left > SEARCH_WORK_UNLIMITED / 2;
     const int64_t now_ms = due_ms > index->store->now_ms ? due_ms : index->store->now_ms;
     follow_clock(index);
-    index->is_memory_scarce =
-        index->stale_count > 0 && !may_block && !headroom_fits(AVAILABLE_BYTES_MIN);
+    index->memory = memory_for(index, may_block);
     /* The marks of writes cost the caller nothing. Otherwise steady writes could starve a search. */
     for (int i = 0; i < INDEX_MARKS_MAX && queued(index, ROWS_MARKED) > 0; i++) {
         refresh_first(index, ROWS_MARKED, now_ms, false);
@@ -326,6 +354,7 @@ bool search_index_settle(struct search_index *index, int64_t due_ms, int64_t *wo
         } else if (queued(index, ROWS_COLD) > 0 && (may_block || !index_fetch_is_waiting(index))) {
             *work_left -= index_fetch_step(index, now_ms, may_block);
         } else {
+            warn_if_paused(index);
             return false;
         }
     }

@@ -21,6 +21,8 @@
 #include "core/store/store.h"
 
 #define SEARCH_WORK_UNLIMITED (INT64_MAX / 2)
+/* The end of the messages about an index that lacks memory. */
+#define SEARCH_MEMORY_REMEDIES "Raise maxmemory, free memory, or use FT.DROPINDEX without DD"
 
 struct search_index;
 struct vector_column;
@@ -32,12 +34,21 @@ struct index_wanted {
     struct index_definition *definition;
 };
 
+/* Whether maxmemory lets indexes take up existing keys. Writes are indexed in any case. */
+enum index_memory {
+    INDEX_MEMORY_AVAILABLE,
+    INDEX_MEMORY_AWAITED, /* filling waits for eviction, compression or tiered storage */
+    INDEX_MEMORY_LACKING, /* filling pauses, and searches fail */
+};
+
 /* Gives the store exactly these indexes. An index with the same database, name and source stays.
  * search_indexes_step() fills the new ones, and the store's graveyard frees the others. */
 void search_indexes_adopt(struct store *store, const struct index_wanted *wanted, size_t count);
 /* Sets how the store's owner learns that values have been read from disk. Without a waker, settling
  * waits for the disk. This lasts for as long as the store has any index. */
 void search_indexes_set_waker(struct store *store, struct cold_waker waker);
+/* Sets the state of memory for the following steps, for as long as the store has any index. */
+void search_indexes_set_memory(struct store *store, enum index_memory memory);
 /* Settles all indexes as of the store's time. Returns whether work remains that need not wait for
  * the disk. */
 bool search_indexes_step(struct store *store, int64_t *work_left);
@@ -54,11 +65,12 @@ uint64_t search_index_serial(const struct search_index *index);
 /* Brings the index up to date. Keys and fields that expire after `due_ms` may remain. A command in
  * steps passes the time of its first run, so that steady expirations cannot starve it.
  *
- * Returns false if the work ran out first, values are being read from disk, or memory is lacking.
- * With more than half of SEARCH_WORK_UNLIMITED, it waits for the disk and always returns true. */
+ * Returns false if the work ran out first, values are being read from disk, or memory is short.
+ * With more than half of SEARCH_WORK_UNLIMITED, it waits for the disk, and returns false only for
+ * INDEX_MEMORY_LACKING. */
 bool search_index_settle(struct search_index *index, int64_t due_ms, int64_t *work_left);
-/* Whether the last settling has left existing keys unindexed, because the process is close to its
- * memory limit (base/headroom.h). Settling goes on once memory is available. */
+/* Whether the last settling has left existing keys unindexed, because of INDEX_MEMORY_LACKING or
+ * the process's memory limit (base/headroom.h). Settling goes on once memory is available. */
 bool search_index_lacks_memory(const struct search_index *index);
 
 struct index_statistics {
@@ -69,6 +81,7 @@ struct index_statistics {
     uint64_t bytes;    /* including vector_bytes */
     uint64_t vector_bytes;
     uint64_t keys_to_scan; /* an estimate; 0 once the existing keys have been indexed */
+    uint64_t paused;       /* the indexes for which search_index_lacks_memory() holds */
 };
 
 /* Adds the statistics of the index to `sum`. */

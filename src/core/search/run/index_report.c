@@ -184,7 +184,8 @@ static void reply_errors(struct reply *reply, const uint64_t *sums) {
     reply_integer(add(&pairs, "indexing failures"), (int64_t)sums[SUM_FAILURES]);
     reply_status(add(&pairs, "last indexing error"), "N/A");
     reply_bulk_string(add(&pairs, "last indexing error key"), "N/A");
-    reply_status(add(&pairs, "background indexing status"), "OK");
+    reply_status(add(&pairs, "background indexing status"),
+                 sums[SUM_PAUSED] == 0 ? "OK" : "OOM: paused until memory is available");
     end_pairs(&pairs);
 }
 

@@ -16,7 +16,8 @@ enum index_sum {
     SUM_BYTES,
     SUM_VECTOR_BYTES,
     SUM_KEYS_TO_SCAN,
-    SUM_KEYS, /* of the database */
+    SUM_KEYS,   /* of the database */
+    SUM_PAUSED, /* the stores in which filling lacks memory */
     INDEX_SUMS,
 };
 

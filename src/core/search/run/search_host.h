@@ -10,7 +10,8 @@
  *  3. A run that pauses writes no reply. It may emit effects.
  *  4. The node calls `release` after the last run, and also if the request is refused, forwarded or
  *     disconnected between runs. That can happen on any thread, without a store.
- *  5. In a transaction or a script, the work is unlimited, and the command must not pause.
+ *  5. In a transaction or a script, the work is unlimited, and the command must not pause,
+ *     except with `lacks_memory`, which ends the request.
  */
 #ifndef TARN_SEARCH_HOST_H
 #define TARN_SEARCH_HOST_H
@@ -42,7 +43,7 @@ struct search_host {
     void *state; /* NULL in the first run */
     void (*release)(void *state);
     bool is_unfinished;   /* the command needs another run */
-    bool awaits_index;    /* an index reads values from disk, so that run need not follow at once */
+    bool awaits_index;    /* an index waits for the disk or for memory, so that run can wait, too */
     bool lacks_memory;    /* an index cannot be completed, so the node ends the request with OOM */
     uint64_t next_stores; /* the stores that the next run needs, as bits; 0: all */
     size_t state_bytes;   /* the memory of `state`, which counts as the client's */
@@ -56,7 +57,7 @@ static inline struct search_host search_host_unlimited(void) {
 /* Asks for another run, which gets `state`. */
 static inline void search_host_pause(struct search_host *host, void *state,
                                      void (*release)(void *state)) {
-    ASSERT(host->may_pause);
+    ASSERT(host->may_pause || host->lacks_memory);
     host->state = state;
     host->release = release;
     host->is_unfinished = true;

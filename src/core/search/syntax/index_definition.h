@@ -55,6 +55,7 @@ struct index_field {
 
 struct index_definition {
     atomic_uint references;
+    atomic_bool has_warned; /* the server log says that an index with it lacks memory */
     struct span name;
     struct span source;
     bool is_on_json;

@@ -389,7 +389,7 @@ static enum dispatch_outcome run_search(struct worker *worker, struct connection
         notes_add_step(worker, connection, command, call.changes);
     }
     if (searching.host.lacks_memory) {
-        reply_error(&connection->reply, SEARCHING_LACKS_MEMORY);
+        searching_refuse(&searching, command->args[1]);
     } else if (searching.host.is_unfinished) {
         const int64_t step_us = executor->clock_us() - timer.started_us;
         const uint64_t cost_us = schedule_command_us(&worker->schedule, step_us, 1);

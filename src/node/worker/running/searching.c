@@ -1,12 +1,15 @@
 #include "node/worker/running/searching.h"
 
 #include "base/headroom.h"
+#include "core/search/syntax/syntax_error.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/state/deadlines.h"
+#include "node/worker/state/shortage.h"
+#include "node/worker/store/locks.h"
 
-/* The delay of a search whose index is reading values from disk. */
+/* The delay of a search whose index waits for the disk or for memory. */
 #define INDEX_RETRY_MS 1
 
 /* ---- the host's functions ---- */
@@ -46,6 +49,38 @@ static bool fetch_value(struct search_host *host, const struct store *store,
     return false;
 }
 
+/* ---- memory for indexes ---- */
+
+/* A replica that ignores maxmemory fills its indexes as it stores its keys: without that limit. */
+static enum index_memory index_memory_of(struct worker *worker) {
+    struct node *node = worker->node;
+    const int64_t slack_bytes = node->store_options->maxmemory / SEARCHING_SLACK_PART;
+    if (node->store_options->maxmemory == 0 || !shortage_exceeds(worker, slack_bytes) ||
+        shortage_forbids_eviction(worker) || shortage_is_tolerated(node)) {
+        return INDEX_MEMORY_AVAILABLE;
+    }
+    node_refresh_memory(node);
+    if (!shortage_exceeds(worker, slack_bytes)) {
+        return INDEX_MEMORY_AVAILABLE;
+    }
+    return shortage_means_of(worker) == REMOVAL_IMPOSSIBLE ? INDEX_MEMORY_LACKING
+                                                           : INDEX_MEMORY_AWAITED;
+}
+
+void searching_limit_filling(struct worker *worker) {
+    const enum index_memory memory = index_memory_of(worker);
+    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
+        search_indexes_set_memory(worker->node->keyspace->stores[locks_first(left)], memory);
+    }
+}
+
+void searching_refuse(const struct searching *searching, struct span index_name) {
+    reply_error_format(&searching->connection->reply,
+                       "OOM The search index '%.*s' is incomplete, because it does not fit in "
+                       "memory. " SEARCH_MEMORY_REMEDIES,
+                       SYNTAX_SHOWN(index_name));
+}
+
 /* ---- runs ---- */
 
 void searching_begin(struct searching *searching, struct worker *worker,
@@ -67,6 +102,7 @@ void searching_begin(struct searching *searching, struct worker *worker,
         host->state = earlier == NULL ? NULL : earlier->state;
         host->release = earlier == NULL ? NULL : earlier->release;
     }
+    searching_limit_filling(worker);
     worker->executor.environment.search_host = host;
 }
 

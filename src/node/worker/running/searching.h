@@ -20,9 +20,9 @@
 /* A run asks for no further value from disk once it has asked for this many bytes. */
 #define SEARCHING_FETCH_BYTES ((size_t)512 * 1024)
 
-#define SEARCHING_LACKS_MEMORY                                                                     \
-    "OOM The search index is incomplete, because it does not fit in memory. Free memory, or drop " \
-    "the index with FT.DROPINDEX"
+/* Filling may exceed maxmemory by this fraction of it, so that an index which fitted before a
+ * restart or a failover is completed. */
+#define SEARCHING_SLACK_PART 10
 
 struct searching {
     struct search_host host;
@@ -44,6 +44,9 @@ static inline void searching_return(struct request_list *list, struct long_searc
     list->search = search;
 }
 
+/* Tells the indexes of the worker's usable stores whether maxmemory lets them be filled. */
+void searching_limit_filling(struct worker *worker);
+
 /* Installs the host, with the state of earlier runs. `may_pause` is false in EXEC and scripts. */
 void searching_begin(struct searching *searching, struct worker *worker,
                      struct connection *connection, const struct queued_command *command,
@@ -51,6 +54,8 @@ void searching_begin(struct searching *searching, struct worker *worker,
 /* Keeps the state after an unfinished run of `duration_us`. Returns true if it has parked the
  * connection for values on disk. Otherwise the caller holds the request. */
 bool searching_pause(struct searching *searching, int64_t duration_us);
+/* Replies to a run that has ended with search_host.lacks_memory. */
+void searching_refuse(const struct searching *searching, struct span index_name);
 /* Frees the state after the last run, and returns the duration of the earlier runs. */
 int64_t searching_end(struct searching *searching);
 

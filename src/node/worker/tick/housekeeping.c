@@ -21,6 +21,7 @@
 #include "node/worker/request/databases.h"
 #include "node/worker/running/delays.h"
 #include "node/worker/running/long_reads.h"
+#include "node/worker/running/searching.h"
 #include "node/worker/running/serving.h"
 #include "node/worker/slots/compacting.h"
 #include "node/worker/slots/cutting.h"
@@ -196,6 +197,7 @@ static void index_step(struct worker *worker) {
     struct store *store = worker_store(worker);
     int64_t work_left = TICK_INDEX_WORK;
     search_indexes_set_waker(store, cutting_waker(worker));
+    searching_limit_filling(worker);
     if (search_indexes_step(store, &work_left)) {
         atomic_store(&worker->has_chores, true);
     }
