@@ -2,7 +2,8 @@
  * documents right after FT.CREATE. It does not wait for a large one.
  *
  * For a user who may not read all of the index's keys, it waits, and counts the readable documents
- * row by row. The other metrics are 0 then, because they would tell of the other keys.
+ * row by row. The other metrics are 0 then, and no failure is shown, because they would tell of the
+ * other keys.
  */
 #include "base/memory.h"
 #include "core/search/commands/named_index.h"
@@ -102,14 +103,24 @@ static void add_statistics(const struct call *call, uint64_t *sums) {
     sums[SUM_KEYS] = keyspace_keys(call->environment->keyspace, call->database);
 }
 
+static struct index_failure last_failure(const struct call *call) {
+    struct index_failure latest = {0};
+    for (uint32_t i = 0; i < call->environment->keyspace->store_count; i++) {
+        const struct index_failure failure = search_index_last_failure(index_in(call, i));
+        latest = index_failure_supersedes(&failure, &latest) ? failure : latest;
+    }
+    return latest;
+}
+
 static void reply_sums(struct call *call, const struct index_definition *definition,
-                       const uint64_t *sums) {
+                       const uint64_t *sums, const struct index_failure *failure) {
     if (!search_is_part(call->args, call->args_count)) {
-        index_report_reply(definition, sums, call->reply);
+        index_report_reply(definition, sums, failure, call->reply);
         return;
     }
     struct buffer part = BUFFER_EMPTY;
     search_part_begin(&part, PART_SUMS, definition);
+    search_part_write_failure(&part, failure);
     search_part_write_counts(&part, sums, INDEX_SUMS);
     reply_bulk(call->reply, buffer_span(&part));
     buffer_free(&part);
@@ -143,10 +154,12 @@ static void ft_info(struct call *call) {
         return;
     }
     uint64_t sums[INDEX_SUMS] = {[SUM_DOCUMENTS] = progress.documents};
+    struct index_failure failure = {0};
     if (!is_confined) {
+        failure = last_failure(call);
         add_statistics(call, sums);
     }
-    reply_sums(call, definition, sums);
+    reply_sums(call, definition, sums, &failure);
 }
 
 const struct command search_info_commands[] = {

@@ -181,6 +181,43 @@ bool document_read(struct document *document, const struct index_field *field,
     return suits;
 }
 
+static void explain_json(const struct value_list *list, const struct index_field *field,
+                         struct buffer *text) {
+    static const char *const expected[] = {
+        [INDEX_TAG] = "a string or a boolean, or an array of those",
+        [INDEX_TEXT] = "a string or an array of strings",
+        [INDEX_NUMERIC] = "a number or an array of numbers",
+    };
+    if (list->is_too_costly) {
+        buffer_append_string(text, "its path needs too much work");
+    } else if (field->type != INDEX_VECTOR) {
+        buffer_format(text, "expected %s", expected[field->type]);
+    } else if (list->wrong_elements != 0) {
+        buffer_format(text, "expected a vector of %u numbers, got %zu", field->vector.dimensions,
+                      list->wrong_elements);
+    } else {
+        buffer_format(text, "expected an array of %u numbers within the range of FLOAT32",
+                      field->vector.dimensions);
+    }
+}
+
+void document_explain(struct document *document, const struct index_field *field,
+                      struct buffer *text) {
+    struct timed_value timed;
+    if (is_json(document)) {
+        explain_json(&document->values, field, text);
+    } else if (field->type != INDEX_VECTOR) {
+        buffer_append_string(text, "expected a number");
+    } else if (find_hash_field(document, field->identifier, &timed) &&
+               timed.value.length != field->vector.dimensions * sizeof(float)) {
+        buffer_format(text, "expected a vector of %zu bytes (%u FLOAT32 values), got %zu bytes",
+                      field->vector.dimensions * sizeof(float), field->vector.dimensions,
+                      timed.value.length);
+    } else {
+        buffer_append_string(text, "the vector contains NaN or infinity");
+    }
+}
+
 bool document_show(struct document *document, struct span identifier, const struct json_path *path,
                    bool shows_all_matches, struct buffer *text) {
     if (is_json(document)) {

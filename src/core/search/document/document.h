@@ -48,6 +48,9 @@ void document_close(struct document *document);
  * the field's type, which keeps the whole document out of the index. */
 bool document_read(struct document *document, const struct index_field *field,
                    struct field_values *values);
+/* Appends why document_read() has just returned false for the field. The text has no line break. */
+void document_explain(struct document *document, const struct index_field *field,
+                      struct buffer *text);
 /* Returns the earliest time at which the expiration of a hash field changes what the index has for
  * this document, or ENTRY_NO_EXPIRY. The key's own expiration time is not included. */
 int64_t document_fields_due_ms(struct document *document,

@@ -70,8 +70,11 @@ static bool add_vector(struct value_list *list, const struct json_value *array,
     struct json_step step;
     struct json_value element;
     while (json_children_next(&elements, &step, &element)) {
-        if (element.kind != JSON_NUMBER || step.index == dimensions) {
+        if (element.kind != JSON_NUMBER) {
             return false;
+        }
+        if (step.index >= dimensions) {
+            continue;
         }
         vector[step.index] = read_float(element.content);
         if (!isfinite(vector[step.index])) {
@@ -80,6 +83,7 @@ static bool add_vector(struct value_list *list, const struct json_value *array,
     }
     buffer_commit(&list->items, dimensions * sizeof(float));
     list->count++;
+    list->wrong_elements = elements.index == dimensions ? 0 : elements.index;
     return elements.index == dimensions;
 }
 
@@ -148,6 +152,8 @@ bool json_fields_read(const struct json_value *root, const struct index_field *f
     ASSERT(list->count == 0 && list->items.length == 0 && list->decoded.length == 0);
     struct json_selection selection;
     bool suits = select_matches(&selection, root, field->path);
+    list->is_too_costly = !suits;
+    list->wrong_elements = 0;
     for (size_t i = 0; suits && i < selection.matches.count; i++) {
         suits = add_match(list, &json_selection_at(&selection, i)->value, field);
     }

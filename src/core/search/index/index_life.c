@@ -103,6 +103,8 @@ static bool free_step(struct store *store, void *large, size_t *elements) {
     }
     ASSERT(index->heap_bytes == 0);
     index_definition_release(index->definition);
+    buffer_free(&index->last_failure.key);
+    buffer_free(&index->last_failure.cause);
     memory_free(index->stale);
     memory_free(index->replaced);
     memory_free(index->hidden);
@@ -181,6 +183,12 @@ uint64_t search_index_serial(const struct search_index *index) {
 const struct vector_column *search_index_vectors(const struct search_index *index, uint16_t field) {
     ASSERT(index->definition->fields[field].type == INDEX_VECTOR);
     return index->fields[field].vectors;
+}
+
+struct index_failure search_index_last_failure(const struct search_index *index) {
+    return (struct index_failure){.time_ms = index->last_failure.time_ms,
+                                  .key = buffer_span(&index->last_failure.key),
+                                  .cause = buffer_span(&index->last_failure.cause)};
 }
 
 void search_index_count(const struct search_index *index, struct index_statistics *sum) {

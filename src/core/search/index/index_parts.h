@@ -78,6 +78,11 @@ struct search_index {
     uint64_t hidden_documents;
     uint64_t words_weight_parts; /* of the shown rows */
     struct vocabulary vocabulary;
+    struct {
+        int64_t time_ms;
+        struct buffer key;
+        struct buffer cause;
+    } last_failure; /* see struct index_failure */
 
     /* These have a bit for each slot of the store. */
     uint64_t *stale;    /* its rows must be checked */

@@ -3,6 +3,7 @@
 #include "core/search/document/document.h"
 #include "core/search/index/index_rows.h"
 #include "core/search/syntax/analyzer.h"
+#include "core/search/syntax/syntax_error.h"
 #include "core/search/vectors/vector_column.h"
 
 /* Larger scratch buffers are freed after use. */
@@ -174,6 +175,28 @@ static void append_section(struct search_index *index, uint32_t id, uint16_t pos
     }
 }
 
+/* Records that the row's document is left out because of the field, which has just been read. */
+static void note_failure(struct search_index *index, uint32_t id, const struct index_field *field) {
+    const struct index_row *row = index_row_at(index, id);
+    if (row->is_hidden) {
+        return;
+    }
+    const struct span key = index_row_key(row);
+    struct buffer *cause = &index->last_failure.cause;
+    index->last_failure.time_ms = index->store->now_ms;
+    buffer_clear(&index->last_failure.key);
+    buffer_append(&index->last_failure.key, key.bytes,
+                  key.length < INDEX_FAILURE_KEY_BYTES_MAX ? key.length
+                                                           : INDEX_FAILURE_KEY_BYTES_MAX);
+    buffer_clear(cause);
+    buffer_format(cause, "Invalid value in field '%.*s': ", SYNTAX_SHOWN(field->name));
+    if (is_full(index->indexer)) {
+        buffer_append_string(cause, "the document has too many words, tags or numbers");
+    } else {
+        document_explain(index->indexer->document, field, cause);
+    }
+}
+
 /* Converts the open document to cells, and returns whether it is suitable. If not, the remaining
  * sections are empty. New terms have no rows yet. */
 static bool read_cells(struct search_index *index, uint32_t id) {
@@ -184,6 +207,7 @@ static bool read_cells(struct search_index *index, uint32_t id) {
     }
     bool is_suitable = true;
     for (uint16_t i = 0; i < definition->fields_count; i++) {
+        const bool was_suitable = is_suitable;
         struct field_values values;
         is_suitable =
             is_suitable && document_read(indexer->document, &definition->fields[i], &values);
@@ -192,6 +216,9 @@ static bool read_cells(struct search_index *index, uint32_t id) {
         }
         append_section(index, id, i, &values);
         is_suitable &= !is_full(indexer);
+        if (was_suitable && !is_suitable) {
+            note_failure(index, id, &definition->fields[i]);
+        }
         const uint32_t end = (uint32_t)new_cells(indexer).count;
         memcpy(indexer->cells.bytes + i * sizeof(end), &end, sizeof(end));
         indexer->work += definition->is_on_json ? JSON_FIELD_WORK : HASH_FIELD_WORK;

@@ -89,6 +89,25 @@ void search_index_count(const struct search_index *index, struct index_statistic
 /* The same for all indexes of the store. */
 void search_indexes_count(const struct store *store, struct index_statistics *sum);
 
+/* A longer key is truncated in struct index_failure. */
+#define INDEX_FAILURE_KEY_BYTES_MAX 1024
+
+/* A document that was left out because of an unsuitable value. It may have changed since. */
+struct index_failure {
+    int64_t time_ms;
+    struct span key;
+    struct span cause; /* names the field; empty if there has been no failure */
+};
+
+/* Whether `failure` exists, and is at least as recent as `other`. */
+static inline bool index_failure_supersedes(const struct index_failure *failure,
+                                            const struct index_failure *other) {
+    return failure->cause.length != 0 && failure->time_ms >= other->time_ms;
+}
+
+/* Returns the latest failure. Its strings are valid until the index changes. */
+struct index_failure search_index_last_failure(const struct search_index *index);
+
 /* ---- the rows of a settled index ---- */
 
 /* Finds the row of a key. Returns false if the key has none. */

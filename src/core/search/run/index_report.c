@@ -179,18 +179,21 @@ static void add_unused(struct pairs *pairs) {
     end_pairs(&inner);
 }
 
-static void reply_errors(struct reply *reply, const uint64_t *sums) {
+static void reply_errors(struct reply *reply, const uint64_t *sums,
+                         const struct index_failure *failure) {
+    const bool has_failed = failure->cause.length != 0;
+    const struct span none = span_of_string("N/A");
     struct pairs pairs = begin_pairs(reply);
     reply_integer(add(&pairs, "indexing failures"), (int64_t)sums[SUM_FAILURES]);
-    reply_status(add(&pairs, "last indexing error"), "N/A");
-    reply_bulk_string(add(&pairs, "last indexing error key"), "N/A");
+    reply_name(add(&pairs, "last indexing error"), has_failed ? failure->cause : none);
+    reply_bulk(add(&pairs, "last indexing error key"), has_failed ? failure->key : none);
     reply_status(add(&pairs, "background indexing status"),
                  sums[SUM_PAUSED] == 0 ? "OK" : "OOM: paused until memory is available");
     end_pairs(&pairs);
 }
 
 void index_report_reply(const struct index_definition *definition, const uint64_t *sums,
-                        struct reply *reply) {
+                        const struct index_failure *failure, struct reply *reply) {
     struct pairs pairs = begin_pairs(reply);
     reply_name(add(&pairs, "index_name"), definition->name);
     reply_array(add(&pairs, "index_options"), 0);
@@ -212,6 +215,6 @@ void index_report_reply(const struct index_definition *definition, const uint64_
             reply_bulk(reply, definition->stop_words[i]);
         }
     }
-    reply_errors(add(&pairs, "Index Errors"), sums);
+    reply_errors(add(&pairs, "Index Errors"), sums, failure);
     end_pairs(&pairs);
 }

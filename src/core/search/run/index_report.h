@@ -5,7 +5,7 @@
 #define TARN_SEARCH_INDEX_REPORT_H
 
 #include "base/protocol/reply.h"
-#include "core/search/syntax/index_definition.h"
+#include "core/search/index/search_index.h"
 
 /* The positions in an array of sums over stores and shards. They are sent between nodes. */
 enum index_sum {
@@ -22,6 +22,6 @@ enum index_sum {
 };
 
 void index_report_reply(const struct index_definition *definition, const uint64_t *sums,
-                        struct reply *reply);
+                        const struct index_failure *failure, struct reply *reply);
 
 #endif

@@ -25,6 +25,8 @@ struct search_merge {
 
     uint64_t *counts; /* for scores or for FT.INFO */
     size_t counts_length;
+    struct index_failure failure; /* for FT.INFO: the latest of all shards */
+    char *failure_bytes;          /* its strings */
     bool has_diverged;
     struct buffer error;
 };
@@ -60,6 +62,7 @@ void search_merge_free(struct search_merge *merge) {
     }
     buffer_free(&merge->question);
     buffer_free(&merge->error);
+    memory_free(merge->failure_bytes);
     memory_free(merge->counts);
     memory_free(merge->bytes);
     memory_free(merge->args);
@@ -141,6 +144,24 @@ static bool add_hits(struct search_output *output, struct span rest) {
     return true;
 }
 
+/* Takes the failure off an answer to FT.INFO, and keeps it if it is the latest. Returns false if it
+ * is invalid. */
+static bool take_failure(struct search_merge *merge, struct span *rest) {
+    const struct span whole = *rest;
+    struct index_failure failure;
+    if (!search_part_read_failure(rest, &failure)) {
+        return false;
+    }
+    if (!index_failure_supersedes(&failure, &merge->failure)) {
+        return true;
+    }
+    const size_t length = whole.length - rest->length;
+    memory_free(merge->failure_bytes);
+    merge->failure_bytes = memory_copy(whole.bytes, length);
+    struct span copy = span_of(merge->failure_bytes, length);
+    return search_part_read_failure(&copy, &merge->failure);
+}
+
 /* Returns false if the answer is invalid, or does not fit in memory. */
 static bool add_answer(struct search_merge *merge, struct span answer) {
     uint64_t kind;
@@ -156,7 +177,7 @@ static bool add_answer(struct search_merge *merge, struct span answer) {
         merge->has_diverged = true;
         return true;
     }
-    if (kind != expected_kind(merge)) {
+    if (kind != expected_kind(merge) || (kind == PART_SUMS && !take_failure(merge, &answer))) {
         return false;
     }
     /* An answer is kept once, and copied once more for the reply. */
@@ -196,7 +217,7 @@ void search_merge_reply(struct search_merge *merge, struct reply *reply) {
     if (merge->error.length != 0) {
         reply_error_format(reply, "%.*s", (int)merge->error.length, merge->error.bytes);
     } else if (merge->is_for_report) {
-        index_report_reply(merge->definition, merge->counts, reply);
+        index_report_reply(merge->definition, merge->counts, &merge->failure, reply);
     } else {
         int64_t work_left = SEARCH_WORK_UNLIMITED;
         const bool is_done = hits_sort(&merge->output.hits, merge->request->order, &work_left) &&

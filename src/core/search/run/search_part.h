@@ -7,13 +7,13 @@
  *   PART_COUNTS   the shard's counts for scores. Only the empty question gets this answer
  *   PART_HITS     the number of matches, and the best hits (hits.h) up to the end
  *   PART_ROWS     the part of the pipeline (pipeline.h)
- *   PART_SUMS     the sums for FT.INFO (index_report.h)
+ *   PART_SUMS     the last failure's time, key and cause, and the sums (index_report.h)
  */
 #ifndef TARN_SEARCH_PART_H
 #define TARN_SEARCH_PART_H
 
 #include "base/varint.h"
-#include "core/search/syntax/index_definition.h"
+#include "core/search/index/search_index.h"
 
 /* These numbers are sent between nodes. */
 enum part_kind { PART_COUNTS, PART_HITS, PART_ROWS, PART_SUMS };
@@ -24,6 +24,24 @@ static inline void search_part_begin(struct buffer *part, enum part_kind kind,
     varint_append(part, kind);
     varint_append(part, definition->source.length);
     buffer_append_span(part, definition->source);
+}
+
+static inline void search_part_write_failure(struct buffer *part,
+                                             const struct index_failure *failure) {
+    varint_append(part, (uint64_t)failure->time_ms);
+    varint_append(part, failure->key.length);
+    buffer_append_span(part, failure->key);
+    varint_append(part, failure->cause.length);
+    buffer_append_span(part, failure->cause);
+}
+
+/* Takes a failure off `rest`, into which its strings point. Returns false if it is incomplete. */
+static inline bool search_part_read_failure(struct span *rest, struct index_failure *failure) {
+    uint64_t time_ms = 0;
+    const bool is_complete = varint_read(rest, &time_ms) && varint_read_span(rest, &failure->key) &&
+                             varint_read_span(rest, &failure->cause);
+    failure->time_ms = (int64_t)time_ms;
+    return is_complete;
 }
 
 static inline void search_part_write_counts(struct buffer *part, const uint64_t *counts,

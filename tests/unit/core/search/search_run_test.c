@@ -518,6 +518,38 @@ START_TEST(index_is_filled_only_while_memory_is_available) {
 }
 END_TEST
 
+START_TEST(report_names_the_latest_failure_of_all_shards) {
+    static const char *const rows[][3] = {
+        {"HSET d:1 n abc", "+Invalid value in field 'n': expected a number\r\n", "$3\r\nd:1\r\n"},
+        {"HSET d:3 v abc", "'v': expected a vector of 8 bytes (2 FLOAT32 values), got 3 bytes",
+         "$3\r\nd:3\r\n"},
+    };
+    struct call_harness shards[SHARDS];
+    for (int i = 0; i < SHARDS; i++) {
+        open_indexed(&shards[i], STORES);
+    }
+    struct way way = {.protocol = 2};
+    expect_part(run_on_shards(shards, &way, "FT.INFO i"), "error key\r\n$3\r\nN/A\r\n");
+    for (size_t i = 0; i < UNIT_COUNT(rows); i++) {
+        struct call_harness *shard = &shards[1 - i];
+        shard->now_ms += (int64_t)i;
+        change(shard, "%s", rows[i][0]);
+        expect_part(run(shard, &way, "FT.INFO i"), rows[i][1]);
+        expect_part(run_on_shards(shards, &way, "FT.INFO i"), rows[i][1]);
+        expect_part(run_on_shards(shards, &way, "FT.INFO i"), rows[i][2]);
+    }
+    way.is_restricted = true;
+    expect_part(run_on_shards(shards, &way, "FT.INFO i"), "error key\r\n$3\r\nN/A\r\n");
+    change(shards, "FT.CREATE j ON JSON SCHEMA $ AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 "
+                   "DISTANCE_METRIC L2");
+    change(shards, "JSON.SET j:1 $ [1,2,3]");
+    expect_part(run(shards, &(struct way){0}, "FT.INFO j"), "vector of 2 numbers, got 3\r\n");
+    for (int i = 0; i < SHARDS; i++) {
+        call_harness_close(&shards[i]);
+    }
+}
+END_TEST
+
 START_TEST(invalid_or_unsupported_option_is_named) {
     static const char *const rows[][2] = {
         {"FT.SEARCH i * LIMIT 0", "-LIMIT requires two arguments"},
@@ -604,6 +636,7 @@ int main(void) {
         search_begins_again_if_its_index_is_replaced,
         search_that_outgrows_the_memory_of_a_reply_is_refused,
         index_is_filled_only_while_memory_is_available,
+        report_names_the_latest_failure_of_all_shards,
         invalid_or_unsupported_option_is_named,
         merge_survives_damaged_answers_and_notices_another_definition,
     };
