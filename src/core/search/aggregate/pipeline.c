@@ -305,12 +305,19 @@ bool pipeline_finish(struct pipeline *pipeline, int protocol, int64_t *work_left
     return false;
 }
 
+/* The blocks of `results` are copies, so the limits on client memory must count them. */
+static void append_results(struct reply *reply, const struct reply *results) {
+    reply_append(reply, results);
+    reply->private_bytes += results->private_bytes;
+    reply->checked_bytes += results->private_bytes;
+}
+
 void pipeline_reply_results(struct reply *reply, const struct reply *results, size_t count,
                             int64_t total) {
     if (reply->protocol == 2) {
         reply_array(reply, 1 + count);
         reply_integer(reply, total);
-        reply_append(reply, results);
+        append_results(reply, results);
         return;
     }
     reply_map(reply, 5);
@@ -320,7 +327,7 @@ void pipeline_reply_results(struct reply *reply, const struct reply *results, si
     reply_status(reply, "STRING");
     reply_status(reply, "results");
     reply_array(reply, count);
-    reply_append(reply, results);
+    append_results(reply, results);
     reply_status(reply, "total_results");
     reply_integer(reply, total);
     reply_status(reply, "warning");

@@ -84,6 +84,7 @@ struct way {
     void (*between)(struct call_harness *harness, unsigned runs);
     unsigned runs;          /* a result */
     unsigned runs_with_one; /* a result: those that had one store */
+    size_t own_bytes;       /* a result: reply_own_bytes() */
 };
 
 /* A restricted user may read the keys that end with an even digit. */
@@ -145,6 +146,7 @@ static struct buffer run_args(struct call_harness *harness, struct way *way,
     if (host.state != NULL) {
         host.release(host.state);
     }
+    way->own_bytes = reply_own_bytes(&reply);
     return take_bytes(&reply);
 }
 
@@ -496,6 +498,9 @@ START_TEST(search_that_outgrows_the_memory_of_a_reply_is_refused) {
                                 span_of(large, sizeof(large))};
     call_harness_run(&harness, args, UNIT_COUNT(args));
     expect_part(run(&harness, &way, "FT.SEARCH i * RETURN 7 x x AS y x AS z"), "-OOM");
+    way = (struct way){.step_work = SMALL_STEP};
+    expect_part(run(&harness, &way, "FT.SEARCH i * LIMIT 0 300"), ":300\r\n");
+    ck_assert_uint_gt(way.own_bytes, sizeof(large));
     call_harness_close(&harness);
 }
 END_TEST
