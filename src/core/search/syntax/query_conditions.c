@@ -163,6 +163,17 @@ static void append_gap(struct query_parser *parser, size_t start) {
     }
 }
 
+/* Reports a syntax error between the braces. Punctuation is the cause, unless the tag is empty or
+ * the query ends. */
+static bool fail_in_tag(struct lexer *lexer) {
+    lexer_fail(lexer);
+    if (lexer->token.kind == TOKEN_END || lexer_is_at(lexer, '}')) {
+        return false;
+    }
+    return syntax_error(lexer->error, ": punctuation in a tag needs a backslash, or with DIALECT 2 "
+                                      "quotes or a parameter");
+}
+
 /* Reads the tag after the current symbol into the scratch buffer. */
 static bool read_tag(struct query_parser *parser, enum query_affix *affix) {
     struct lexer *lexer = &parser->lexer;
@@ -177,10 +188,10 @@ static bool read_tag(struct query_parser *parser, enum query_affix *affix) {
         }
         if (!is_at_term(lexer)) {
             return parser->scratch.length > 0 ||
-                   (terms > 0 ? fail_empty(parser) : lexer_fail(lexer));
+                   (terms > 0 ? fail_empty(parser) : fail_in_tag(lexer));
         }
         if (terms > 0 && (*affix != QUERY_WHOLE || lexer->token.affix != QUERY_WHOLE)) {
-            return lexer_fail(lexer);
+            return fail_in_tag(lexer);
         }
         *affix = lexer->token.affix;
         struct span value;
@@ -209,7 +220,7 @@ bool query_parse_tags(struct query_parser *parser, struct span field_name) {
         query_builder_add_operand(&parser->builder, &tags);
     } while (lexer_is_at(&parser->lexer, '|'));
     query_builder_end(&parser->builder, &tags);
-    return lexer_expect(&parser->lexer, '}');
+    return lexer_accept(&parser->lexer, '}') || fail_in_tag(&parser->lexer);
 }
 
 /* ---- numbers ---- */

@@ -228,6 +228,9 @@ bool lexer_require_dialect_2(struct lexer *lexer, const char *feature) {
     if (lexer->source->dialect >= 2) {
         return true;
     }
+    if (lexer->error_text.length == 0) {
+        lexer->error_text = lexer->token.text;
+    }
     lexer_fail(lexer);
     return syntax_error(lexer->error, ": %s need DIALECT 2", feature);
 }

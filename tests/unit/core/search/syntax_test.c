@@ -355,6 +355,8 @@ START_TEST(query_operators_reach_as_far_as_the_dialect_says) {
         {"@t:(x @g:{y})", "t:x g:{y} AND2", "!Syntax error at offset 6 near g"},
         {"@t:\"the x y\"", "!Syntax error at offset 4 near the", "t:x t:y PHRASE2"},
         {"\"x-y\"", "!Syntax error at offset 2 near x", "x y PHRASE2"},
+        {"*=>[KNN 1 @v $none]", "!Syntax error at offset 3 near [: vector queries need DIALECT 2",
+         "!No such parameter `none`"},
         {"$word", "!Syntax error at offset 0 near word: parameters need DIALECT 2", "cats~cat"},
     };
     for (size_t i = 0; i < UNIT_COUNT(examples); i++) {
@@ -387,7 +389,10 @@ START_TEST(query_has_words_phrases_tags_and_ranges) {
         {"x *", "!Syntax error at offset 2 near x"},
         {"@t:*", "!Syntax error at offset 3 near t"},
         {"@g:{}", "!Syntax error at offset 4 near g"},
-        {"@g:{x-y}", "!Syntax error at offset 5 near x"},
+        {"@g:{x-y}", "!Syntax error at offset 5 near x: punctuation in a tag needs a backslash, or "
+                     "with DIALECT 2 quotes or a parameter"},
+        {"@g:{ada@x.com}", "!Syntax error at offset 7 near x.com: punctuation in a tag needs a "
+                           "backslash, or with DIALECT 2 quotes or a parameter"},
         {"@n:[1 x]", "!Syntax error at offset 6 near x"},
     };
     check_in_all_dialects(examples, UNIT_COUNT(examples));
