@@ -103,9 +103,7 @@ static void end_clone(struct worker *worker, struct copying *copying) {
     copying->clone_bytes = NULL;
     copying_end_clone(copying);
     if (exempt_bytes != 0) {
-        for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
-            removal_note_keys(worker->node->workers[locks_first(left)]);
-        }
+        removal_note_usable_keys(worker);
         atomic_fetch_sub(&worker->node->counters.copy_clone_bytes, exempt_bytes);
     }
 }

@@ -253,9 +253,7 @@ static void follow_adaptive_clock(struct worker *worker) {
 
 /* Returns the worker whose store has the best keys to evict, or NULL if no store has any. */
 static struct worker *best_owner(struct worker *worker) {
-    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
-        removal_note_keys(worker->node->workers[locks_first(left)]);
-    }
+    removal_note_usable_keys(worker);
     return victim_store_choose(worker);
 }
 
@@ -475,6 +473,12 @@ void removal_note_keys(struct worker *worker) {
         (buries || eviction_is_possible(worker_store(worker))) != (told != EVICTION_OFFER_NONE)) {
         atomic_store_explicit(&worker->removal.eviction_best, best_of(worker),
                               memory_order_release);
+    }
+}
+
+void removal_note_usable_keys(struct worker *worker) {
+    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
+        removal_note_keys(worker->node->workers[locks_first(left)]);
     }
 }
 

@@ -55,6 +55,8 @@ void removal_publish(struct worker *worker);
 /* Publishes the store's memory, and how good its keys are to evict, without waiting for the next
  * period. The worker's store must be usable for the caller. */
 void removal_note_keys(struct worker *worker);
+/* Calls removal_note_keys() for each store that this worker may use now. */
+void removal_note_usable_keys(struct worker *worker);
 
 enum removal_room {
     REMOVAL_ROOM,
