@@ -185,6 +185,20 @@ START_TEST(memory_of_deleted_data_is_free_for_others_at_once) {
 }
 END_TEST
 
+/* The small write takes over the spare buffer of the large one. With one worker the buffer goes to
+ * the worker's batch, and with several to the WAL's open frame. */
+START_TEST(wal_buffers_are_freed_when_writes_stop) {
+    struct server server =
+        server_start(server_worker_options[_i], DEBUG, "--appendfsync always", NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "DEBUG POPULATE 10000 key 200");
+    EXPECT(client, "+OK", "SET a b");
+    eventually_int(info(client, "mem_aof_buffer"), <, 64 * 1024);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(renaming_a_large_collection_evicts_nothing) {
     struct server server =
         server_start(server_worker_options[_i], DEBUG, "--maxmemory-policy allkeys-lru", NULL);
@@ -514,6 +528,7 @@ int main(void) {
         a_log_that_is_being_closed_does_not_count_as_data,
         memory_that_a_client_had_is_free_for_others_at_once,
         memory_of_deleted_data_is_free_for_others_at_once,
+        wal_buffers_are_freed_when_writes_stop,
         renaming_a_large_collection_evicts_nothing,
         scripts_do_not_outrun_eviction,
         small_databases_cost_what_their_keys_cost,

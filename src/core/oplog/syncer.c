@@ -257,15 +257,27 @@ static int64_t due_us(const struct oplog *oplog, int64_t now_us) {
     return next_us > now_us ? next_us : now_us + (int64_t)OPLOG_SYNC_PERIOD_MS * 1000;
 }
 
-/* Frees the spare frames. They count as the log's memory until they are gone. With the mutex, which
- * is released meanwhile. */
+/* Returns the memory of the open frame if it is empty, and else 0. Sealing gives that frame the
+ * buffer of a spare one. */
+static uint64_t unused_open_bytes(const struct oplog *oplog) {
+    return oplog_batch_bytes(&oplog->open) == 0 ? oplog_batch_held_bytes(&oplog->open) : 0;
+}
+
+/* Frees the spare frames, and the buffer of an empty open frame. They count as the log's memory
+ * until they are gone. With the mutex, which is released meanwhile. */
 static void free_spare_frames(struct oplog *oplog) {
     struct list frames;
     list_init(&frames);
-    oplog->synced_bytes = oplog->spare_bytes;
+    oplog->synced_bytes = oplog->spare_bytes + unused_open_bytes(oplog);
+    struct oplog_batch unused = OPLOG_BATCH_EMPTY;
+    if (unused_open_bytes(oplog) != 0) {
+        unused = oplog->open;
+        oplog->open = OPLOG_BATCH_EMPTY;
+    }
     held_frames_keep(oplog, &frames, 0);
     mutex_unlock(&oplog->mutex);
     held_frames_free(&frames);
+    oplog_batch_free(&unused);
     memory_forget_freed();
     mutex_lock(&oplog->mutex);
     oplog->synced_bytes = 0;
@@ -277,8 +289,8 @@ void syncer_main(void *context) {
     while (!oplog->is_stopping) {
         int64_t now_us = clock_monotonic_us();
         int64_t until_us = due_us(oplog, now_us);
-        const int64_t idle_us =
-            oplog->spare_bytes == 0 ? WAIT_FOR_EVER : oplog->sync_began_us + SPARE_KEPT_US;
+        const bool has_spares = oplog->spare_bytes + unused_open_bytes(oplog) != 0;
+        const int64_t idle_us = has_spares ? oplog->sync_began_us + SPARE_KEPT_US : WAIT_FOR_EVER;
         if (until_us <= now_us) {
             syncer_step(oplog);
         } else if (idle_us <= now_us) {

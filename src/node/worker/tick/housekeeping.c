@@ -45,6 +45,8 @@
 #define IDLE_PERIODS_STEP 10
 /* The work of one tick on search indexes, in the units of core/search/index/search_index.h. */
 #define TICK_INDEX_WORK 10000
+/* An unused batch buffer is freed within this many periods. */
+#define BATCH_KEPT_PERIODS (2000 / HOUSEKEEPING_PERIOD_MS)
 
 uint64_t housekeeping_period_ms(void) {
     const char *text = TARN_CHECKS ? getenv("TARN_TEST_PERIOD_MS") : NULL;
@@ -121,6 +123,17 @@ static void sweep(struct worker *worker) {
         struct list *link = list_pop_front(&worker->connections);
         list_push_back(&worker->connections, link);
         sweep_one(worker, LIST_ENTRY(link, struct connection, link));
+    }
+}
+
+/* Frees the buffer of the worker's batch if this period had no writes. Each append exchanges that
+ * buffer for one of the WAL's spare buffers, so it can be large even after a small write. */
+static void free_unused_batch(struct worker *worker) {
+    const uint64_t changes_seen =
+        atomic_load_explicit(&worker->housekeeping.changes_seen, memory_order_relaxed);
+    if (worker->executor.changes == changes_seen && oplog_batch_bytes(&worker->batch) == 0) {
+        oplog_batch_free(&worker->batch);
+        worker_publish_memory(worker);
     }
 }
 
@@ -290,6 +303,9 @@ void housekeeping_tick(struct worker *worker) {
     hot_keys_cron(worker);
     if (worker->node->release_script_memory != NULL) {
         worker->node->release_script_memory(worker);
+    }
+    if (worker->housekeeping.runs % BATCH_KEPT_PERIODS == 0) {
+        free_unused_batch(worker);
     }
     rest(worker);
     publish_counters(worker);
