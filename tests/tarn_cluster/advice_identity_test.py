@@ -2,12 +2,14 @@
 
 import os
 import shutil
+import socket
 import time
 from contextlib import closing
-from typing import Set, Tuple
+from typing import Sequence, Set, Tuple
 
 import advice
 from advice import Machine, covers, eventually
+from compat.server import port_pick
 from tarn_cluster.link import Access, Link, NodeError
 from tarn_cluster.node import parse_info
 from tarn_cluster.trouble import Trouble
@@ -40,11 +42,11 @@ class CopiedDisks(advice.Scenarios):
         node.start()
         eventually(lambda: any(each.info("role") == "master" and each.info("connected_slaves") != "0" for each in self.running))
 
-    def start_from_copy(self, node: Machine, name: str = "copy") -> None:
+    def start_from_copy(self, node: Machine, name: str = "copy", config: Sequence[str] = ()) -> None:
         node.kill()
         shutil.rmtree(node.directory)
         shutil.copytree(f"{self.folder}/{name}", node.directory)
-        node.start()
+        node.start(*config)
 
     def save_the_only_voter(self, *config: str) -> Tuple[Machine, Machine]:
         """Creates a cluster of two, copies its primary, and writes more keys."""
@@ -73,16 +75,28 @@ class CopiedDisks(advice.Scenarios):
         self.follow("stop it and run", primary.kill)
         self.regrow()
 
+    def return_during_a_stall(self, replica: Machine, primary: Machine, primary_bus_port: int) -> None:
+        """Starts the replica, and makes its restored primary yield while the workers cannot stop to change the role. Both
+        have new bus ports, so they compare their histories only after the replication link is open."""
+        replica.start(f"cluster-port {port_pick()}")
+        eventually(lambda: "has connected" in primary.log().rpartition("Tarn is starting")[2])
+        with socket.create_connection((primary.address.host, primary.address.port), advice.PATIENCE_SECONDS) as stalling:
+            stalling.sendall(b"DEBUG SLEEP 2\r\n")
+            replica.ask("CLUSTER", "MEET", primary.address.host, primary.address.port, primary_bus_port)
+            self.assertEqual(stalling.recv(1), b"+")
+        eventually(lambda: "old copy" in primary.log())
+
     def test_a_restored_primary_that_ran_alone_saves_its_writes_and_follows(self) -> None:
         primary, replica = self.save_the_only_voter('cluster-secret ""')
         self.regrow()
         self.verify()
         third = self.machines[-1]
         self.lose(primary, replica, third)
-        self.start_from_copy(primary)
+        bus_port = port_pick()
+        self.start_from_copy(primary, config=[f"cluster-port {bus_port}"])
         eventually(lambda: primary.ask("SET", "diverged", "x" * 100_000))
-        replica.start()
-        eventually(lambda: "old copy" in primary.log())
+        self.return_during_a_stall(replica, primary, bus_port)
+        self.assertEqual(replica.info("tarn_divergence_effects"), "0")
         third.start()
         eventually(lambda: f"discarded writes of {primary.address}" in self.check(replica)[0])
         self.verify()

@@ -238,6 +238,17 @@ static void heirs_set(struct cluster_role *role, const struct member_role *told)
     quorum_set_heirs(&role->server->node.quorum, heirs, count, told->is_known);
 }
 
+/* Tells the replicator which members it must not feed. A node without a role feeds none. It keeps
+ * its last list, because the replicator may have read the flag just before it was set. */
+static void withheld_set(struct cluster_role *role, const struct member_role *told) {
+    struct replication *replication = role->server->replication;
+    if (told->kind != MEMBER_WAITS) {
+        replication_withhold(
+            replication, span_of(told->withheld, told->withheld_count * sizeof(*told->withheld)));
+    }
+    atomic_store(&replication->lacks_role, told->kind == MEMBER_WAITS);
+}
+
 void cluster_role_take(struct cluster_seat *seat, const struct member_role *told) {
     if (told->kind == MEMBER_PRIMARY) {
         atomic_store(&seat->server->replication->epoch_floor, told->epoch_floor);
@@ -245,8 +256,7 @@ void cluster_role_take(struct cluster_seat *seat, const struct member_role *told
     struct cluster_role *role = seat->role;
     peers_set(role, told);
     heirs_set(role, told);
-    replication_withhold(role->server->replication,
-                         span_of(told->withheld, told->withheld_count * sizeof(*told->withheld)));
+    withheld_set(role, told);
     mutex_lock(&role->mutex);
     if (told->kind == MEMBER_PRIMARY && told->peer_count != role->step.peer_count) {
         log_notice("In sync with this primary: %zu replicas.", told->peer_count);

@@ -109,6 +109,9 @@ struct replication {
     atomic_uint_least64_t site_sent_bytes;
     /* Of this node's last term as a primary (core/oplog/epoch_floor.h). Used without the mutex. */
     atomic_uint_least64_t epoch_floor;
+    /* The cluster gives this node no role, so no member may begin to follow it. The replicator
+     * takes the node for a primary until the workers have stopped. Used without the mutex. */
+    atomic_bool lacks_role;
     const struct oplog *log; /* node_state.log, for threads that do not stand still; or NULL */
 };
 

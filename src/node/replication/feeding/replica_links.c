@@ -175,9 +175,13 @@ static void source_value(void *context, const struct message_value *value) {
     anti_entropy_value(link->links->replicator->anti_entropy, value);
 }
 
-/* Whether the topology allows the link, and a head has caught up with its replica. */
+/* Whether this node's role and the topology allow the link, and a head has caught up with its
+ * replica. */
 static bool source_admits(void *context, const struct message_hello *hello) {
     struct link *link = context;
+    if (link->is_of_cluster && atomic_load(&link->links->server->replication->lacks_role)) {
+        return false;
+    }
     struct replica *replica = link->links->server->replica;
     const struct map_link site =
         replication_link_to(link->links->server->replication, hello->node_id);
