@@ -24,7 +24,7 @@ void copying_end_source(struct copying *copying) {
     }
 }
 
-void copying_end_clone(struct copying *copying) {
+void copying_free_clone(struct copying *copying) {
     struct copying_clone *clone = &copying->clone;
     if (clone->store == NULL) {
         return;
@@ -35,10 +35,16 @@ void copying_end_clone(struct copying *copying) {
     } else {
         cloning_drop(&clone->cloning);
     }
-    if (copying->clone_bytes != NULL) {
-        atomic_fetch_sub(copying->clone_bytes, clone->size_bytes);
+    *clone =
+        (struct copying_clone){.content = VALUE_CONTENT_EMPTY, .size_bytes = clone->size_bytes};
+}
+
+void copying_end_clone(struct copying *copying) {
+    copying_free_clone(copying);
+    if (copying->clone_bytes != NULL && copying->clone.size_bytes != 0) {
+        atomic_fetch_sub(copying->clone_bytes, copying->clone.size_bytes);
     }
-    *clone = (struct copying_clone){.content = VALUE_CONTENT_EMPTY};
+    copying->clone.size_bytes = 0;
 }
 
 void copying_end(struct copying *copying) {

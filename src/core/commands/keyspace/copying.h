@@ -87,5 +87,8 @@ void copying_end(struct copying *copying);
  * only source.store or clone.store, if that is set. */
 void copying_end_source(struct copying *copying);
 void copying_end_clone(struct copying *copying);
+/* The first step of copying_end_clone(), which must follow. Frees what no effect has taken of the
+ * clone, but leaves its size in `clone_bytes`. */
+void copying_free_clone(struct copying *copying);
 
 #endif

@@ -99,13 +99,11 @@ void long_copy_pause(struct worker *worker, struct request_list *list, struct co
 /* Ends the clone, which then counts toward maxmemory. Other workers must first see that it, or the
  * value that it has replaced, is garbage. Otherwise they would evict keys to make room for it. */
 static void end_clone(struct worker *worker, struct copying *copying) {
-    const size_t exempt_bytes = copying->clone_bytes == NULL ? 0 : copying->clone.size_bytes;
-    copying->clone_bytes = NULL;
-    copying_end_clone(copying);
-    if (exempt_bytes != 0) {
+    copying_free_clone(copying);
+    if (copying->clone.size_bytes != 0) {
         removal_note_usable_keys(worker);
-        atomic_fetch_sub(&worker->node->counters.copy_clone_bytes, exempt_bytes);
     }
+    copying_end_clone(copying);
 }
 
 int64_t long_copy_end(struct worker *worker, struct request_list *list, struct copying *copying) {
