@@ -86,6 +86,8 @@ START_TEST(a_log_that_is_being_closed_does_not_count_as_data) {
     redisContext *client = server_connect(&server);
     EXPECT(client, "+OK", "DEBUG POPULATE 30000 key 1000");
     save_beside_writes(client);
+    /* While the snapshot's log is being freed, INFO understates the memory that counts. */
+    eventually_int(info(client, "mem_not_counted_for_evict"), <, 256 * 1024);
     leave_room(client, 256 * 1024);
     for (int round = 0; round < 8; round++) {
         save_beside_writes(client);
