@@ -259,7 +259,8 @@ nobase_dist_doc_DATA = \
 	docs/glossary.md docs/guarantees.md docs/health.md docs/helm.md docs/hot-keys.md docs/index.md docs/info.md \
 	docs/install.md docs/json-and-bloom.md docs/memory.md docs/metrics.md docs/migration.md docs/monitoring.md \
 	docs/moves.md docs/one-server.md docs/operations.md docs/options.md docs/performance.md docs/persistence.md \
-	docs/queues.md docs/redis.md docs/restore.md docs/security.md docs/sentinel.md docs/service.md docs/shards.md \
+	docs/queues.md docs/redis.md docs/restore.md docs/search.md docs/security.md docs/semantic-cache.md \
+	docs/sentinel.md docs/service.md docs/shards.md \
 	docs/site.css docs/sites.md docs/three-nodes.md docs/tracking.md docs/transactions.md docs/undo-command.md \
 	docs/undo.md docs/upgrades.md docs/images/aging.svg docs/images/cluster.svg docs/images/compression.svg \
 	docs/images/failover.svg docs/images/misses.svg docs/images/neighbors.svg docs/images/performance-cpu.svg \
