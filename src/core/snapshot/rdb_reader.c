@@ -746,8 +746,8 @@ static enum rdb_read_status begin_search_record(struct rdb_reader *reader, struc
     return consume_to(reader, left);
 }
 
-/* Skips the auxiliary record of a module, if it is empty, has search indexes, or the observer allows
- * that. */
+/* Skips the auxiliary record of a module, if it is empty, has search indexes, or the observer
+ * allows that. */
 static enum rdb_read_status read_module_record(struct rdb_reader *reader, struct span left) {
     struct span behind = left;
     bool is_empty = false;

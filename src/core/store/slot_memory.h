@@ -43,7 +43,8 @@ static inline void store_exempt(struct store *store, int64_t bytes) {
     }
 }
 
-/* Adds to the slot's estimated share of exempt memory. The caller later subtracts the same amount. */
+/* Adds to the slot's estimated share of exempt memory. The caller later subtracts the same
+ * amount. */
 static inline void store_charge_share(struct store *store, uint16_t slot, int64_t bytes) {
     if (store->slot_bytes != NULL) {
         store->slot_bytes[slot - store->slot_first] += bytes;

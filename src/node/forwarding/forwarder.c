@@ -702,7 +702,8 @@ void forwarder_depart(struct connection *connection) {
     if (backpressure_hold(connection)) {
         return;
     }
-    /* The main port forwards only FT commands, and does not show when a client's settings change. */
+    /* The main port forwards only FT commands, and does not show when a client's settings
+     * change. */
     if (UNLIKELY(connection->face == FACE_OWN)) {
         connection->remote.settings_number++;
         fanout_start(connection, &fanout_search);

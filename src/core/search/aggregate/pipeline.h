@@ -54,7 +54,8 @@ bool pipeline_add_part(struct pipeline *pipeline, struct span part);
 /* Runs the remaining steps, and prepares the reply for this version of RESP. */
 bool pipeline_finish(struct pipeline *pipeline, int protocol, int64_t *work_left);
 void pipeline_reply(const struct pipeline *pipeline, struct reply *reply);
-/* Writes the reply of FT.AGGREGATE or FT.SEARCH around `count` elements that are written already. */
+/* Writes the reply of FT.AGGREGATE or FT.SEARCH around `count` elements that are written
+ * already. */
 void pipeline_reply_results(struct reply *reply, const struct reply *results, size_t count,
                             int64_t total);
 

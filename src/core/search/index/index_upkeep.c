@@ -203,7 +203,8 @@ static void end_scan(struct search_index *index) {
     index->scan = (struct slot_scan){.slot = slot};
 }
 
-/* Hides or shows the slot's next rows. In a replaced slot, removes the first one whose key is gone. */
+/* Hides or shows the slot's next rows. In a replaced slot, removes the first one whose key is
+ * gone. */
 static int64_t scan_rows(struct search_index *index, uint16_t slot) {
     struct pair *next = &index->scan.next_row;
     const bool is_replaced = has_bit(index->replaced, index->scan.slot);
@@ -333,7 +334,8 @@ bool search_index_settle(struct search_index *index, int64_t due_ms, int64_t *wo
     const int64_t now_ms = due_ms > index->store->now_ms ? due_ms : index->store->now_ms;
     follow_clock(index);
     index->memory = memory_for(index, may_block);
-    /* The marks of writes cost the caller nothing. Otherwise steady writes could starve a search. */
+    /* The marks of writes cost the caller nothing. Otherwise steady writes could starve a
+     * search. */
     for (int i = 0; i < INDEX_MARKS_MAX && queued(index, ROWS_MARKED) > 0; i++) {
         refresh_first(index, ROWS_MARKED, now_ms, false);
     }

@@ -23,7 +23,8 @@ struct word_test {
 
 struct word_test match_word_test(struct matcher *matcher, uint32_t node, uint32_t field);
 
-/* Adds to zeroed counts how many cells have each form. An affix has only FORM_WORD. Returns whether any has. */
+/* Adds to zeroed counts how many cells have each form. An affix has only FORM_WORD. Returns whether
+ * any has. */
 bool word_test_count(const struct word_test *test, struct cell_run run, size_t counts[WORD_FORMS]);
 
 static inline bool word_test_finds(const struct word_test *test, struct cell_run run) {

@@ -1,6 +1,6 @@
-/* Match terms: maps term IDs to the query's scored words. One pass over a row's cells then finds the
- * nodes that scoring must visit, however many words the query has. The map affects only the speed
- * of scoring, never its result.
+/* Match terms: maps term IDs to the query's scored words. One pass over a row's cells then finds
+ * the nodes that scoring must visit, however many words the query has. The map affects only the
+ * speed of scoring, never its result.
  */
 #ifndef TARN_SEARCH_MATCH_TERMS_H
 #define TARN_SEARCH_MATCH_TERMS_H

@@ -34,9 +34,9 @@ void matcher_prefetch(const struct matcher *matcher, uint32_t row);
 
 /* ---- scores ---- */
 
-/* Only words that are not negated have scores. A word, its stem, and its stem as a word each count as
- * a term. A prefix, suffix or infix counts as one term that only one document has. If a query has no
- * such words, each row has the definition's score. */
+/* Only words that are not negated have scores. A word, its stem, and its stem as a word each count
+ * as a term. A prefix, suffix or infix counts as one term that only one document has. If a query
+ * has no such words, each row has the definition's score. */
 enum search_scorer { SCORER_BM25, SCORER_TFIDF };
 
 /* Scores depend on counts over all stores and shards, such as the documents that contain a word.

@@ -1,7 +1,8 @@
 /* The structures of a matcher, for the files of this directory.
  *
  * A filter is a conjunction of conditions: the operands of the AND nodes at its root, or else the
- * root. If a phrase is a condition, so are its words. A walk has three phases, each in bounded steps:
+ * root. If a phrase is a condition, so are its words. A walk has three phases, each in bounded
+ * steps:
  *
  *   1. Estimate the cost of gathering the rows of each node (match_plan.h).
  *   2. Gather the rows of the cheapest conditions into sets, while that is cheaper than checking.

@@ -1,8 +1,9 @@
 /* Row reader: reads the values of one row for a search. It opens the document only for values that
  * the index does not have, and charges its work to the host.
  *
- * Lifecycle: zeroed, with `request` and `began_ms` set; then for each row row_reader_begin(), any reads, and
- * row_reader_end(); row_reader_free(). The results of the reads count only if `status` is ROW_READ.
+ * Lifecycle: zeroed, with `request` and `began_ms` set; then for each row row_reader_begin(), any
+ * reads, and row_reader_end(); row_reader_free(). The results of the reads count only if `status`
+ * is ROW_READ.
  *
  * The content of a result has a property (property.h) for each input of the pipeline. For
  * FT.SEARCH, it has a property for the name and one for the value of each field that exists.

@@ -392,7 +392,8 @@ static bool parse_separator(struct reader *reader, struct index_field *field) {
     return true;
 }
 
-/* Parses the options after a field's type, in any order. Any other argument begins the next field. */
+/* Parses the options after a field's type, in any order. Any other argument begins the next
+ * field. */
 static bool parse_field_options(struct reader *reader, struct index_field *field) {
     const bool is_tag = field->type == INDEX_TAG;
     const bool is_text = field->type == INDEX_TEXT;

@@ -5,8 +5,8 @@
  *
  *   @color:{red|blue} -@price:[0 10]      TAG red, TAG blue, OR 2, RANGE 0 10, NOT 1, AND 2
  *
- * The dialects differ in how far operators reach. Dialect 1 has no parameters, comparisons or vector
- * clauses. Later dialects are parsed like dialect 2.
+ * The dialects differ in how far operators reach. Dialect 1 has no parameters, comparisons or
+ * vector clauses. Later dialects are parsed like dialect 2.
  *
  *   QUERY          DIALECT 1        DIALECT 2
  *   (a) (b) | c    a (b | c)        (a b) | c
@@ -52,7 +52,8 @@ struct query_node {
     enum query_operator op;
     uint32_t operands_count;
     uint32_t subtree_count; /* the nodes of the subtree that ends here, including this one */
-    /* Positions in the definition's fields: one for TAG and RANGE, at least one for WORD. They ascend. */
+    /* Positions in the definition's fields: one for TAG and RANGE, at least one for WORD. They
+     * ascend. */
     const uint16_t *fields;
     uint32_t fields_count;
     /* TAG and WORD, in the form that the analyzer gives. */

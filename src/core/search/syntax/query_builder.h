@@ -29,7 +29,8 @@ void query_builder_add_leaf(struct query_builder *builder, struct query_node nod
 /* Returns an empty list of operands that begins after the existing nodes. */
 struct query_operands query_builder_begin(const struct query_builder *builder,
                                           enum query_operator op);
-/* Makes the last subtree an operand. An AND in an AND, or an OR in an OR, passes on its operands. */
+/* Makes the last subtree an operand. An AND in an AND, or an OR in an OR, passes on its
+ * operands. */
 void query_builder_add_operand(struct query_builder *builder, struct query_operands *operands);
 /* Leaves one subtree in place of the operands. Returns false if there are none. */
 bool query_builder_end(struct query_builder *builder, const struct query_operands *operands);

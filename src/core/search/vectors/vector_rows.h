@@ -5,8 +5,8 @@
  *                               -> floats of a row
  *
  * Each row has allocations of its own, and an empty page is freed. So memory follows the number of
- * rows, whichever of them are removed. Sketches are apart from codes so that they lie close together
- * in the heap's slabs: a scan that skips over codes misses the TLB for every few rows.
+ * rows, whichever of them are removed. Sketches are apart from codes so that they lie close
+ * together in the heap's slabs: a scan that skips over codes misses the TLB for every few rows.
  */
 #ifndef TARN_SEARCH_VECTOR_ROWS_H
 #define TARN_SEARCH_VECTOR_ROWS_H

@@ -19,7 +19,8 @@
 /* With fewer dimensions, a code is read almost as fast as a sketch. */
 #define SKETCH_DIMENSIONS_MIN 256
 /* A vector just at the limit is rejected about once in three million times, and a nearer one less
- * often. Only then can a result depend on the order of the rows. A lower value saves little time. */
+ * often. Only then can a result depend on the order of the rows. A lower value saves little
+ * time. */
 #define SKETCH_DEVIATIONS 5
 
 struct vector_sketch {

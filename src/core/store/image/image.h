@@ -197,8 +197,8 @@ struct image_record {
 };
 
 void image_reader_init(struct image_reader *reader, struct span bytes);
-/* The next record of a key; spans point into the bytes. Libraries, the index catalog and the records
- * of transactions are taken on the way. */
+/* The next record of a key; spans point into the bytes. Libraries, the index catalog and the
+ * records of transactions are taken on the way. */
 enum image_status image_read(struct image_reader *reader, struct image_record *record);
 /* After IMAGE_DAMAGED: if the reader stands at an escape that this version does not know, appends
  * "expected ..., found ..." with the escape's numbers, and returns true. */

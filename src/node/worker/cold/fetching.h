@@ -44,8 +44,9 @@ bool fetching_has_value(const struct worker *worker, const struct store *store,
                         const struct entry *entry);
 /* Returns the record's value if the running connection has fetched it, and otherwise NULL. */
 const char *fetching_find(const struct worker *worker, const struct cold_record *record);
-/* For a request that finds its keys while it runs, and so may wait more than once: parks the running
- * connection until the batch is read. Takes the batch, and drops the values fetched before. */
+/* For a request that finds its keys while it runs, and so may wait more than once: parks the
+ * running connection until the batch is read. Takes the batch, and drops the values fetched
+ * before. */
 void fetching_read(struct worker *worker, struct connection *connection, struct cold_batch *batch);
 /* For a command in steps: whether call.first_key needs a read. The key's store is usable. */
 bool fetching_is_needed(struct worker *worker, const struct call *call);

@@ -205,7 +205,8 @@ START_TEST(analyzer_splits_words_and_drops_stop_words) {
         {" Hello, big_World-2.5!", "hello|big_world|2|5|"},
         {"users\\.u1\\.Docs a\\\\b c\\ d end\\", "users.u1.docs|a\\b|c d|end|"},
         {"The cat AND their a with dog", "cat|dog|"},
-        {"ÄRGER Straße ΟΔΟΣ οδος \xff\xc3X", "ärger|straße|οδοσ|οδοσ|\xff\xc3x|"},
+        {"ÄRGER Straße ΟΔΟΣ οδος", "ärger|straße|οδοσ|οδοσ|"},
+        {"\xff\xc3X", "\xff\xc3x|"},
         /* RediSearch joins these into one word. */
         {"one\ntwo\r\nthree", "one|two|three|"},
     };
