@@ -528,9 +528,10 @@ static bool files_close(struct oplog *oplog) {
 }
 
 int oplog_close(struct oplog *oplog) {
+    threads_stop(oplog);
+    /* The syncer may free the open frame's buffer for as long as it runs. */
     ASSERT(oplog_batch_bytes(&oplog->open) == 0);
     oplog_batch_free(&oplog->open);
-    threads_stop(oplog);
     int status = finish(oplog);
     tail_leave(oplog, files_close(oplog));
     turns_forget(oplog);
