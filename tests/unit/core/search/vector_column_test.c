@@ -303,7 +303,8 @@ static void column_follows_model(uint64_t seed, struct random *random) {
         const size_t bytes = heap.used_bytes;
         vector_column_put(column, &heap, row, NULL, 0);
         EXPECT(seed, (heap.used_bytes < bytes) == (count != 0));
-        EXPECT(seed, vector_column_bytes(column) == heap.used_bytes);
+        /* With a sanitizer, the heap has no slabs, and does not round sizes up to its classes. */
+        EXPECT(seed, !heap_is_small(1) || vector_column_bytes(column) == heap.used_bytes);
     }
     EXPECT(seed, next == found && heap.used_bytes == empty_bytes);
     vector_probe_free(probe);
