@@ -278,7 +278,7 @@ nobase_dist_doc_DATA = \
 	src/core/transactions/README.md src/node/transactions/README.md \
 	src/core/forwarding/README.md src/node/dial/README.md src/node/forwarding/README.md \
 	src/core/moves/README.md src/core/oplog/README.md src/core/replication/README.md \
-	src/core/snapshot/README.md src/core/store/README.md src/core/undo/README.md \
+	src/core/search/README.md src/core/snapshot/README.md src/core/store/README.md src/core/undo/README.md \
 	src/core/store/usage/README.md \
 	src/core/commands/long_read/README.md src/core/store/compaction/README.md src/core/store/compression/README.md \
 	src/core/store/adaptive/README.md src/core/store/cold/README.md src/core/store/json/README.md \
