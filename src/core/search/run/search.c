@@ -14,7 +14,7 @@
 /* The rows of a block are matched together. Blocks grow, because the bound for distances is loose
  * at first. */
 #define BLOCK_ROWS_MIN 32
-#define BLOCK_ROWS_MAX 1024
+#define BLOCK_ROWS_MAX VECTOR_SCAN_ROWS_MAX
 /* How many candidates ahead a row is prefetched. */
 #define PREFETCHED_ROWS 8
 /* The row of a candidate that has been considered. */

@@ -1,7 +1,7 @@
 /* Vector code: a vector rounded to one byte for each dimension, with the length of the rounding
  * error. A query is rounded in the same way, to two bytes. For COSINE, both stand for unit vectors.
  *
- * The dot product of the integers gives bounds that hold for every finite vector: by the triangle
+ * The dot product of the integers gives a bound that holds for any finite vector: by the triangle
  * inequality for L2 and COSINE, and by the Cauchy-Schwarz inequality for IP. A code depends only on
  * its own vector.
  */
@@ -32,11 +32,6 @@ struct code_query {
     int16_t *integers;
 };
 
-struct distance_bounds {
-    float low;
-    float high;
-};
-
 size_t vector_code_bytes(const struct vector_format *format);
 void vector_code_write(struct vector_code *code, const struct vector_format *format,
                        const float *vector);
@@ -45,10 +40,10 @@ void code_query_init(struct code_query *query, const struct vector_format *forma
                      const float *vector);
 void code_query_free(struct code_query *query);
 
-/* Returns bounds for the result of vector_distance(). */
-static inline struct distance_bounds code_query_bounds(const struct code_query *query,
-                                                       const struct vector_kernels *kernels,
-                                                       const struct vector_code *code) {
+/* Returns a lower bound for the result of vector_distance(). */
+static inline float code_query_distance_min(const struct code_query *query,
+                                            const struct vector_kernels *kernels,
+                                            const struct vector_code *code) {
     const double dot =
         code->scale * query->scale * kernels->dot(code->integers, query->integers, query->count);
     const double code_error = code->scale * code->error;
@@ -56,20 +51,14 @@ static inline struct distance_bounds code_query_bounds(const struct code_query *
         (query->metric == VECTOR_COSINE && code->scale * query->scale == 0)) {
         const double error = code_error * (query->length + query->error) +
                              code->scale * sqrt(code->squares) * query->error;
-        return (struct distance_bounds){.low = vector_distance_of_similarity(dot + error),
-                                        .high = vector_distance_of_similarity(dot - error)};
+        return vector_distance_of_similarity(dot + error);
     }
     const double squares =
         code->scale * code->scale * code->squares + query->length * query->length;
     const double apart = sqrt(fabs(squares - 2 * dot));
     const double error = code_error + query->error;
     const double low = apart > error ? (apart - error) * (apart - error) : 0;
-    const double high = (apart + error) * (apart + error);
-    if (query->metric == VECTOR_L2) {
-        return (struct distance_bounds){.low = (float)low, .high = (float)high};
-    }
-    return (struct distance_bounds){.low = vector_distance_of_similarity(1 - low / 2),
-                                    .high = vector_distance_of_similarity(1 - high / 2)};
+    return query->metric == VECTOR_L2 ? (float)low : vector_distance_of_similarity(1 - low / 2);
 }
 
 #endif

@@ -1,5 +1,5 @@
-/* Vector column: compact codes of the vectors of one field, by row number. A code gives bounds for
- * the distance to a query, so only a few documents have to be read for their exact distances.
+/* Vector column: compact codes of the vectors of one field, by row number. A code gives a lower
+ * bound for the distance to a query, so only a few documents have to be read for exact distances.
  *
  * All memory comes from the heap that is passed, always the same one. Thread: the store's.
  */
@@ -8,6 +8,10 @@
 
 #include "base/relocation.h"
 #include "core/search/syntax/index_definition.h"
+
+/* The most rows of one scan. Each of its stages begins by waiting for memory, so fewer rows cost
+ * more time for each. */
+#define VECTOR_SCAN_ROWS_MAX 1024
 
 struct vector_column;
 
@@ -26,11 +30,10 @@ bool vector_column_relocate(struct vector_column **place, struct relocation *rel
 /* A query vector, prepared for the columns of one field in any store. */
 struct vector_probe;
 
-/* A row's exact distance, to the nearest of its vectors, is within these bounds. */
+/* A row's exact distance, to the nearest of its vectors, is at least `low`. */
 struct vector_candidate {
     uint32_t row;
     float low;
-    float high;
 };
 
 /* With `may_miss`, an approximate format may overlook a few candidates to save time. */

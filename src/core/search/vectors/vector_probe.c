@@ -1,8 +1,6 @@
 /* Scans of a vector column: first the sketches, if the probe may miss, and then the codes. */
 #include "core/search/vectors/vector_rows.h"
 
-/* The rows that pass through both stages together. */
-#define BATCH_ROWS 256
 #define CACHE_LINE_BYTES ((size_t)64)
 /* Rows lie anywhere in the heap, so a scan prefetches about this much ahead of its place. */
 #define PREFETCH_BYTES ((size_t)4096)
@@ -22,8 +20,8 @@ struct vector_probe {
 /* Rows, and the part of each that the next stage reads. */
 struct batch {
     size_t count;
-    uint32_t numbers[BATCH_ROWS];
-    struct row_items *parts[BATCH_ROWS];
+    uint32_t numbers[VECTOR_SCAN_ROWS_MAX];
+    struct row_items *parts[VECTOR_SCAN_ROWS_MAX];
 };
 
 struct vector_probe *vector_probe_new(const struct vector_format *format, const float *vector,
@@ -102,8 +100,7 @@ static inline __attribute__((always_inline)) void prefetch_pages(const struct ve
     }
 }
 
-/* Fills the batch with those of at most BATCH_ROWS rows that have the part. `rows` may be the
- * batch's own numbers. */
+/* Fills the batch with the rows that have the part. `rows` may be the batch's own numbers. */
 static void gather(struct batch *batch, const struct vector_column *column, enum row_part part,
                    const uint32_t *rows, size_t rows_count) {
     size_t count = 0;
@@ -140,6 +137,7 @@ static void filter_by_sketches(const struct vector_probe *probe, const struct ve
     batch->count = kept;
 }
 
+/* Writes a candidate for each row whose codes allow `distance_max`. Returns their number. */
 static size_t scan_codes(const struct vector_probe *probe, const struct vector_column *column,
                          const struct batch *batch, float distance_max,
                          struct vector_candidate *candidates) {
@@ -150,13 +148,11 @@ static size_t scan_codes(const struct vector_probe *probe, const struct vector_c
     for (size_t i = 0; i < batch->count; i++) {
         prefetch_rows(batch, &fetched, i + ahead, bytes);
         struct row_items *row = batch->parts[i];
-        struct vector_candidate candidate = {
-            .row = batch->numbers[i], .low = INFINITY, .high = INFINITY};
+        struct vector_candidate candidate = {.row = batch->numbers[i], .low = INFINITY};
         for (size_t j = 0; j < row->count; j++) {
-            const struct distance_bounds bounds = code_query_bounds(
-                &probe->code, probe->kernels, vector_row_item(column, row, ROW_CODES, j));
-            candidate.low = bounds.low < candidate.low ? bounds.low : candidate.low;
-            candidate.high = bounds.high < candidate.high ? bounds.high : candidate.high;
+            const float low = code_query_distance_min(&probe->code, probe->kernels,
+                                                      vector_row_item(column, row, ROW_CODES, j));
+            candidate.low = low < candidate.low ? low : candidate.low;
         }
         if (candidate.low <= distance_max) {
             candidates[count++] = candidate;
@@ -168,6 +164,7 @@ static size_t scan_codes(const struct vector_probe *probe, const struct vector_c
 size_t vector_probe_scan(struct vector_probe *probe, const struct vector_column *column,
                          const uint32_t *rows, size_t rows_count, float distance_max,
                          struct vector_candidate *candidates) {
+    ASSERT(rows_count <= VECTOR_SCAN_ROWS_MAX);
     ASSERT(column->format.dimensions == probe->format.dimensions);
     ASSERT(column->format.metric == probe->format.metric);
     const bool filters =
@@ -178,15 +175,10 @@ size_t vector_probe_scan(struct vector_probe *probe, const struct vector_column 
     const enum row_part first = filters ? ROW_SKETCHES : ROW_CODES;
     prefetch_pages(column, first, rows, rows_count);
     struct batch batch;
-    size_t count = 0;
-    for (size_t next = 0; next < rows_count; next += BATCH_ROWS) {
-        const size_t taken = rows_count - next < BATCH_ROWS ? rows_count - next : BATCH_ROWS;
-        gather(&batch, column, first, rows + next, taken);
-        if (filters) {
-            filter_by_sketches(probe, column, &batch);
-            gather(&batch, column, ROW_CODES, batch.numbers, batch.count);
-        }
-        count += scan_codes(probe, column, &batch, distance_max, candidates + count);
+    gather(&batch, column, first, rows, rows_count);
+    if (filters) {
+        filter_by_sketches(probe, column, &batch);
+        gather(&batch, column, ROW_CODES, batch.numbers, batch.count);
     }
-    return count;
+    return scan_codes(probe, column, &batch, distance_max, candidates);
 }

@@ -141,7 +141,8 @@ void sketch_query_init(struct sketch_query *query, const struct vector_format *f
     const size_t bits = bit_count(format);
     *query = (struct sketch_query){.metric = format->metric,
                                    .words = bits / WORD_BITS,
-                                   .planes = memory_alloc_zeroed(KERNEL_PLANES * bits / 8)};
+                                   .planes = memory_alloc_zeroed(KERNEL_PLANES * bits / 8),
+                                   .hamming_middle = (double)bits * (LEVELS - 1) / 2};
     float *rotated = rotate(format, vector, &query->length);
     const double error_squares = write_planes(query, rotated);
     memory_free(rotated);
@@ -164,4 +165,5 @@ void sketch_query_limit(struct sketch_query *query, float distance_max) {
         query->dot_base = 1 - LIMIT_SLACK - limit;
         query->dot_growth = 0;
     }
+    query->unit_estimate_min = sketch_estimate_min(query, 1);
 }

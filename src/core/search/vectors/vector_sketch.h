@@ -16,6 +16,8 @@
 #include "core/search/syntax/index_definition.h"
 #include "core/search/vectors/vector_kernels.h"
 
+#include <math.h>
+
 /* With fewer dimensions, a code is read almost as fast as a sketch. */
 #define SKETCH_DIMENSIONS_MIN 256
 /* A vector just at the limit is rejected about once in three million times, and a nearer one less
@@ -33,14 +35,16 @@ struct sketch_query {
     enum vector_metric metric;
     size_t words;
     double length;
-    double step;      /* between two levels of a component */
-    uint64_t *planes; /* the bits of the levels, the lowest first */
+    double step;           /* between two levels of a component */
+    uint64_t *planes;      /* the bits of the levels, the lowest first */
+    double hamming_middle; /* the weighted Hamming distance that means a cosine of 0 */
     /* The square of the tolerated error is sketch_spread * (1 - cosine^2) + query_spread. */
     double sketch_spread;
     double query_spread;
     /* A vector of length n is near enough if its dot product is dot_base + dot_growth * n^2. */
     double dot_base;
     double dot_growth;
+    double unit_estimate_min; /* sketch_estimate_min() for the length 1, which COSINE uses */
 };
 
 /* Returns 0 if the format has no sketches. */
@@ -54,21 +58,26 @@ void sketch_query_free(struct sketch_query *query);
 /* Sets the finite distance for sketch_query_rejects(). */
 void sketch_query_limit(struct sketch_query *query, float distance_max);
 
+/* Returns the lowest estimate that a vector of this length is likely to get if it is within the
+ * limit. */
+static inline double sketch_estimate_min(const struct sketch_query *query, double length) {
+    /* A zero vector makes this infinite, which is right, or NaN, which rejects nothing. */
+    const double needed =
+        (query->dot_base + query->dot_growth * length * length) / (length * query->length);
+    const double sine_squared = needed < 1 ? 1 - needed * needed : 0;
+    /* The rounding of the query biases the estimate for a vector that is nearly opposite. */
+    return needed > 0 ? needed - sqrt(query->sketch_spread * sine_squared + query->query_spread)
+                      : -INFINITY;
+}
+
 /* Whether the vector is almost certainly beyond the limit. */
 static inline bool sketch_query_rejects(const struct sketch_query *query,
                                         const struct vector_kernels *kernels,
                                         const struct vector_sketch *sketch) {
-    const double middle = (double)(query->words * 64) * ((1 << KERNEL_PLANES) - 1) / 2;
     const double hamming = kernels->hamming(sketch->signs, query->planes, query->words);
-    const double estimate = (middle - hamming) * query->step * sketch->gain;
-    /* A zero vector makes this infinite, which is right, or NaN, which rejects nothing. */
-    const double needed = (query->dot_base + query->dot_growth * sketch->length * sketch->length) /
-                          (sketch->length * query->length);
-    const double gap = needed - estimate;
-    const double sine_squared = needed < 1 ? 1 - needed * needed : 0;
-    /* The rounding of the query biases the estimate for a vector that is nearly opposite. */
-    return needed > 0 && gap > 0 &&
-           gap * gap > query->sketch_spread * sine_squared + query->query_spread;
+    const double estimate = (query->hamming_middle - hamming) * query->step * sketch->gain;
+    return estimate < (sketch->length == 1 ? query->unit_estimate_min
+                                           : sketch_estimate_min(query, sketch->length));
 }
 
 #endif

@@ -171,7 +171,7 @@ static void bounds_hold(uint64_t seed, struct random *random) {
         const float exact = vector_probe_distance(probe, vectors, count);
         struct vector_candidate candidate;
         EXPECT(seed, scan_row(probe, column, 5, exact, &candidate));
-        EXPECT(seed, candidate.row == 5 && candidate.low <= exact && exact <= candidate.high);
+        EXPECT(seed, candidate.row == 5 && candidate.low <= exact);
         vector_probe_free(probe);
     }
     vector_column_put(column, &heap, 5, NULL, 0);
@@ -297,7 +297,7 @@ static void column_follows_model(uint64_t seed, struct random *random) {
             const float exact = vector_probe_distance(probe, floats, count);
             EXPECT(seed, sqrtf(exact) == (float)(row + 2 - count));
             EXPECT(seed, next < found && candidates[next].row == row);
-            EXPECT(seed, candidates[next].low <= exact && exact <= candidates[next].high);
+            EXPECT(seed, candidates[next].low <= exact);
             next++;
         }
         const size_t bytes = heap.used_bytes;
