@@ -93,9 +93,10 @@ static bool clear_if_stale(const struct store *store, struct large_value *row) {
     return true;
 }
 
-/* Tries to free a row in a full bucket. If even the bucket's smallest row is huge, all rows are
- * checked, so that a stale row never keeps a huge key out. */
-static void free_a_row(struct store *store, const struct large_value *smallest) {
+/* Clears a stale row of a full bucket, or doubles the list. Returns false if it can do neither. If
+ * even the bucket's smallest row is huge, all rows are checked, so that a stale row never keeps a
+ * huge key out. */
+static bool free_a_row(struct store *store, const struct large_value *smallest) {
     struct large_values *list = store->large_values;
     struct large_value *bucket = &list->rows[bucket_of(list->count, smallest->hash)];
     const uint32_t checks = smallest->bytes >= LARGE_VALUE_HUGE_BYTES
@@ -104,14 +105,16 @@ static void free_a_row(struct store *store, const struct large_value *smallest) 
     const uint32_t first = draw(store);
     for (uint32_t i = 0; i < checks; i++) {
         if (clear_if_stale(store, &bucket[(first + i) % WAYS])) {
-            return;
+            return true;
         }
     }
     const uint64_t bytes =
         store->heap.used_bytes + (store->cold == NULL ? 0 : store->cold->live_bytes);
-    if (list->count < LARGE_VALUES_MAX && list->count <= bytes / STORE_BYTES_PER_ROW) {
-        grow(store);
+    if (list->count == LARGE_VALUES_MAX || list->count > bytes / STORE_BYTES_PER_ROW) {
+        return false;
     }
+    grow(store);
+    return true;
 }
 
 void large_values_offer(struct store *store, uint16_t slot, uint64_t hash, size_t bytes) {
@@ -119,8 +122,8 @@ void large_values_offer(struct store *store, uint16_t slot, uint64_t hash, size_
         grow(store);
     }
     struct large_value *row = choose_row(store->large_values, hash);
-    if (row->bytes != 0 && row->hash != hash) {
-        free_a_row(store, row);
+    /* Doubling can leave all rows of a bucket together. */
+    while (row->bytes != 0 && row->hash != hash && free_a_row(store, row)) {
         row = choose_row(store->large_values, hash);
     }
     if (bytes >= row->bytes) {

@@ -267,6 +267,27 @@ START_TEST(deleted_keys_do_not_keep_a_huge_key_out_of_the_bounded_list) {
 }
 END_TEST
 
+START_TEST(the_list_grows_until_keys_with_similar_hashes_fit) {
+    struct rig *rig = rig_new();
+    const struct store *store = rig->fixture.store;
+    uint64_t hashes[9]; /* one more than a bucket holds */
+    for (unsigned number = 0, count = 0; count < UNIT_COUNT(hashes); number++) {
+        char name[32];
+        snprintf(name, sizeof(name), "page:%u", number);
+        hashes[count] = store_hash(store, span_of_string(name));
+        if (hashes[count] % 4 == 0) {
+            fill(rig, 1, name, 100000);
+            count++;
+        }
+    }
+    const struct large_values *list = store->large_values;
+    for (size_t i = 0; i < UNIT_COUNT(hashes); i++) {
+        ck_assert(large_values_have(list->rows, list->count, hashes[i]));
+    }
+    rig_free(rig);
+}
+END_TEST
+
 START_TEST(a_full_traffic_table_keeps_the_sums_of_rare_patterns_until_they_age) {
     struct rig *rig = rig_new();
     for (unsigned i = 0; i < 40000; i++) {
@@ -346,6 +367,7 @@ int main(void) {
         a_shard_allows_for_the_names_on_other_shards,
         a_sample_of_skewed_sizes_is_within_two_points_and_has_the_huge_key,
         deleted_keys_do_not_keep_a_huge_key_out_of_the_bounded_list,
+        the_list_grows_until_keys_with_similar_hashes_fit,
         a_full_traffic_table_keeps_the_sums_of_rare_patterns_until_they_age,
         arbitrary_keys_are_all_counted_and_patterns_begin_with_their_prefix,
         a_census_ends_although_its_store_is_flushed_and_filled_between_steps,
