@@ -351,11 +351,13 @@ static const char *oldest_readers(const struct conversion *conversion) {
     return conversion->is_for_valkey ? "the latest Valkey" : "the latest Redis";
 }
 
+/* Tells the user what was written, and which servers can load it. */
 static void print_result(const struct conversion *conversion, bool with_aof) {
     const struct server_options *options = &conversion->options->server;
     const char *aof = conversion->redis.aof.path;
     printf("Wrote %" PRIu64 " keys to %s%s%s in %s.\nYou can now start %s, or a later version%s. "
-           "JSON documents and Bloom filters need its modules.\n",
+           "JSON documents and Bloom filters need its modules.\n"
+           "Search indexes are not transferred.\n",
            conversion->keys, options->dbfilename, with_aof ? " and " : "", with_aof ? aof : "",
            options->dir, oldest_readers(conversion), with_aof ? "" : ", with appendonly no");
     if (!with_aof) {
