@@ -62,6 +62,20 @@ CPU_TARGET_AVX2 static uint32_t hamming_avx2(const uint64_t *signs, const uint64
     return hamming_by_words(signs, planes, words);
 }
 
+/* With half the instructions, the CPU overlaps this with more of the next rows' cache misses. */
+CPU_TARGET_AVX512 static int32_t dot_avx512(const int8_t *code, const int16_t *query,
+                                            size_t count) {
+    const size_t step = (size_t)2 * KERNEL_DOT_STEP;
+    __m512i sums = _mm512_setzero_si512();
+    size_t at = 0;
+#pragma GCC unroll 4
+    for (; at + step <= count; at += step) {
+        const __m512i wide = _mm512_cvtepi8_epi16(_mm256_loadu_si256((const void *)(code + at)));
+        sums = _mm512_add_epi32(sums, _mm512_madd_epi16(wide, _mm512_loadu_si512(query + at)));
+    }
+    return _mm512_reduce_add_epi32(sums) + dot_avx2(code + at, query + at, count - at);
+}
+
 CPU_TARGET_AVX512 static inline __m512i lane_distances(__m512i signs, const uint64_t *plane) {
     return _mm512_popcnt_epi64(signs ^ _mm512_loadu_si512(plane));
 }
@@ -125,8 +139,7 @@ const struct vector_kernels *vector_kernels_for(enum cpu_vectors vectors) {
         [CPU_VECTORS_PORTABLE] = {.dot = dot_portable, .hamming = hamming_portable},
 #if CPU_BUILDS_X86
         [CPU_VECTORS_AVX2] = {.dot = dot_avx2, .hamming = hamming_avx2},
-        /* Memory limits the speed of the dot product, so wider vectors would gain nothing. */
-        [CPU_VECTORS_AVX512] = {.dot = dot_avx2, .hamming = hamming_avx512},
+        [CPU_VECTORS_AVX512] = {.dot = dot_avx512, .hamming = hamming_avx512},
 #elif CPU_BUILDS_NEON
         [CPU_VECTORS_NEON] = {.dot = dot_neon, .hamming = hamming_neon},
 #endif

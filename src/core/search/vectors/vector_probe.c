@@ -3,7 +3,7 @@
 
 #define CACHE_LINE_BYTES ((size_t)64)
 /* Rows lie anywhere in the heap, so a scan prefetches about this much ahead of its place. */
-#define PREFETCH_BYTES ((size_t)4096)
+#define PREFETCH_BYTES ((size_t)8192)
 /* A scan reads this much in one unit of work. */
 #define BYTES_PER_WORK 192
 
