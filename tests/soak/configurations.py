@@ -21,7 +21,7 @@ import yaml
 TOP = Path(__file__).resolve().parents[2]
 CHART = TOP / "utils/helm/tarn"
 ZONES = 3
-ADDITION = re.compile("standby|tls|workers|compression|aged|spare|x[1-6]")
+ADDITION = re.compile("standby|tls|workers|compression|aged|spare|search|x[1-6]")
 
 
 @dataclass(frozen=True)
@@ -192,7 +192,7 @@ class Variant:
             raise ValueError(text)
         self.has_standby, self.has_tls, self.has_workers = (word in words for word in ("standby", "tls", "workers"))
         self.has_compression, self.is_aged = "compression" in words, "aged" in words
-        self.has_spare = "spare" in words
+        self.has_spare, self.has_search = "spare" in words, "search" in words
         if self.has_spare and self.source == "chart":
             raise ValueError(text)
         self.scale = next((int(word[1:]) for word in words if word.startswith("x")), 1)

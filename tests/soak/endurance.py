@@ -16,6 +16,7 @@ import time
 from contextlib import suppress
 from typing import Callable, Iterator, NamedTuple, Sequence
 
+import documents
 import mistakes
 from machines import STANDALONE_PORT, Machine
 from session import Session
@@ -190,6 +191,8 @@ class Endurance:
             with self.deployment.connect(self.survivor, STANDALONE_PORT) as wire:
                 wire.ask("AUTH", self.deployment.password)
                 requests += len(wire.ask_all(list(batch(number, self.keys))))
+                if self.deployment.variant.has_search:
+                    requests += len(wire.ask_all(list(documents.requests(random.Random(number)))))
             if number % BATCHES_PER_SNAPSHOT == 0:
                 self.deployment.wait("a snapshot is saved", lambda: self.deployment.ask(self.survivor, "SAVE"))
             time.sleep(max(0, due - time.monotonic()))

@@ -231,10 +231,12 @@ def promote_and_replay(session: Session) -> None:
 
 
 def possible(variant: Variant) -> dict[str, Callable[[Session], None]]:
-    """Returns the mistakes and the recoveries that apply to a variant, by name. The cache has two shards and no WAL."""
+    """Returns the mistakes and the recoveries that apply to a variant, by name. The cache has two shards and no WAL.
+    Debian's Redis cannot receive a search index."""
     has_wal = variant.source != "cache"
     has_one_shard = variant.source != "cache" and variant.scale == 1
-    recoveries = {restore_backup: True, undo_flush: has_wal, migrate_out_and_in: has_one_shard and not variant.has_tls,
+    recoveries = {restore_backup: True, undo_flush: has_wal,
+                  migrate_out_and_in: has_one_shard and not variant.has_tls and not variant.has_search,
                   recover_last_copy: has_one_shard and not variant.has_spare,
                   switch_with_wrong_clocks: variant.has_standby,
                   promote_and_replay: has_wal and variant.has_standby}

@@ -14,6 +14,7 @@ import time
 from contextlib import suppress
 from typing import Sequence
 
+import documents
 import list_history
 from deployment import FILE_USER, Deployment
 from list_history import Operation
@@ -24,6 +25,7 @@ from writers import SLOTS, slot_of
 
 KEYS_PER_SHARD = 2
 READ_SHARE = 0.2
+SEARCH_SHARE = 0.1
 PAUSE_AFTER_ERROR_SECONDS = 0.2
 REQUESTS_PER_LOGIN = 4
 
@@ -49,13 +51,16 @@ class Client:
             thread.start()
 
     def _use_keys(self) -> None:
-        keys = itertools.cycle(self.workload.keys)
+        """Sends requests until the client is stopped, and reconnects after each error."""
+        keys, source = itertools.cycle(self.workload.keys), random.Random()
         while not self.stopping.is_set():
             try:
                 with self.deployment.connect(self.machine, STANDALONE_PORT) as wire:
                     wire.ask("AUTH", self.deployment.password)
                     while not self.stopping.wait(self.workload.pause_seconds):
                         self._request(wire, next(keys))
+                        if self.deployment.variant.has_search and source.random() < SEARCH_SHARE:
+                            wire.ask_all(list(documents.requests(source)))
             except NodeError as error:
                 self.last_error = str(error)
                 self.stopping.wait(PAUSE_AFTER_ERROR_SECONDS)
@@ -112,6 +117,7 @@ class Workload:
         self.history: list[Operation] = []
         self.positions: dict[tuple[str, int | None], Operation] = {}
         self.loss = Loss.NONE
+        self.expects_index = False
 
     def begin(self) -> None:
         """Starts a period, with new keys that are spread evenly across the slots."""
@@ -161,6 +167,20 @@ class Workload:
         list_history.check(history, {key: lists[key] for key in self.keys}, None)
         self.verified = lists
         self.deployment.note(f"verified {len(self.positions)} acknowledged writes; permitted loss: {self.loss.name}")
+        if self.deployment.variant.has_search:
+            self.deployment.wait("the index is compared with the keys", self._verify_index)
+
+    def _verify_index(self) -> bool:
+        """Compares the search index with the keys. Creates it at first, and after a permitted loss of all data."""
+        with self.deployment.connect(random.choice(self.deployment.site()), STANDALONE_PORT) as wire:
+            wire.ask("AUTH", self.deployment.password)
+            if not documents.has_index(wire):
+                assert not self.expects_index or self.loss == Loss.ALL, "the definition of the search index is lost"
+                wire.ask(*documents.CREATE)
+            self.deployment.note(f"verified the index of {documents.verify(wire)} documents")
+        self.await_equal_copies()
+        self.expects_index = True
+        return True
 
     def _read(self, lists: dict[str, list[bytes]]) -> bool:
         keys = [*self.verified, *self.keys]
