@@ -9,8 +9,8 @@
 #include "base/relocation.h"
 #include "core/search/syntax/index_definition.h"
 
-/* The most rows of one scan. Each of its stages begins by waiting for memory, so fewer rows cost
- * more time for each. */
+/* The most rows of one scan. Each stage of a scan first waits for memory, so a short scan costs
+ * more time per row. */
 #define VECTOR_SCAN_ROWS_MAX 1024
 
 struct vector_column;
@@ -41,7 +41,7 @@ struct vector_probe *vector_probe_new(const struct vector_format *format, const 
                                       bool may_miss);
 void vector_probe_free(struct vector_probe *probe);
 /* Writes a candidate for each of these ascending rows that has a vector and may be within
- * `distance_max`. Returns their number. */
+ * `distance_max`. Returns their number. `rows_count` is at most VECTOR_SCAN_ROWS_MAX. */
 size_t vector_probe_scan(struct vector_probe *probe, const struct vector_column *column,
                          const uint32_t *rows, size_t rows_count, float distance_max,
                          struct vector_candidate *candidates);

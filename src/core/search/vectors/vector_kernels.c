@@ -62,7 +62,8 @@ CPU_TARGET_AVX2 static uint32_t hamming_avx2(const uint64_t *signs, const uint64
     return hamming_by_words(signs, planes, words);
 }
 
-/* With half the instructions, the CPU overlaps this with more of the next rows' cache misses. */
+/* Memory limits a scan. This kernel needs half the instructions of dot_avx2(), so the CPU overlaps
+ * more cache misses of the next rows. */
 CPU_TARGET_AVX512 static int32_t dot_avx512(const int8_t *code, const int16_t *query,
                                             size_t count) {
     const size_t step = (size_t)2 * KERNEL_DOT_STEP;

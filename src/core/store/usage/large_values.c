@@ -93,7 +93,7 @@ static bool clear_if_stale(const struct store *store, struct large_value *row) {
     return true;
 }
 
-/* Clears a stale row of a full bucket, or doubles the list. Returns false if it can do neither. If
+/* Clears a stale row of a full bucket, or doubles the list. Returns whether it has done either. If
  * even the bucket's smallest row is huge, all rows are checked, so that a stale row never keeps a
  * huge key out. */
 static bool free_a_row(struct store *store, const struct large_value *smallest) {
