@@ -10,7 +10,10 @@ from typing import Any, Iterator
 from tarn_cluster.wire import Command, Wire
 
 INDEX = "documents"
-KEYS = [f"document:{number}" for number in range(200)]
+BUSY_KEYS = [f"document:busy:{number}" for number in range(100)]
+# These are written only between rounds, so the clients cannot repair what a mistake has done to their index entries.
+QUIET_KEYS = [f"document:quiet:{number}" for number in range(100)]
+KEYS = BUSY_KEYS + QUIET_KEYS
 COLORS = ("red", "green", "blue")
 WORDS = ("alpha", "bravo", "delta", "hotel", "oscar")
 SIZE_MAX = 100
@@ -32,15 +35,25 @@ def _matching(query: str) -> Command:
     return "FT.SEARCH", INDEX, query, "NOCONTENT", "LIMIT", 0, len(KEYS)
 
 
+def _write(key: str, source: random.Random) -> Command:
+    return ("HSET", key, "color", source.choice(COLORS), "size", source.randrange(SIZE_MAX),
+            "title", " ".join(source.sample(WORDS, 2)), "vector", _vector(source))
+
+
 def requests(source: random.Random) -> Iterator[Command]:
     """Yields writes and searches. The number of documents stays bounded."""
     for _ in range(4):
-        yield ("HSET", source.choice(KEYS), "color", source.choice(COLORS), "size", source.randrange(SIZE_MAX),
-               "title", " ".join(source.sample(WORDS, 2)), "vector", _vector(source))
-    yield "DEL", source.choice(KEYS)
+        yield _write(source.choice(BUSY_KEYS), source)
+    yield "DEL", source.choice(BUSY_KEYS)
     yield _nearest(_vector(source), 5)
     yield _matching(f"@color:{{{source.choice(COLORS)}}} {source.choice(WORDS)}")
     yield "FT.AGGREGATE", INDEX, "*", "GROUPBY", 1, "@color", "REDUCE", "SUM", 1, "@size"
+
+
+def prepare(wire: Wire) -> None:
+    """Writes the quiet documents for the next round, and sends each kind of request. All must succeed."""
+    source = random.Random()
+    wire.ask_all([*(_write(key, source) for key in QUIET_KEYS), *requests(source)])
 
 
 def has_index(wire: Wire) -> bool:

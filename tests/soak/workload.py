@@ -174,10 +174,13 @@ class Workload:
         """Compares the search index with the keys. Creates it at first, and after a permitted loss of all data."""
         with self.deployment.connect(random.choice(self.deployment.site()), STANDALONE_PORT) as wire:
             wire.ask("AUTH", self.deployment.password)
-            if not documents.has_index(wire):
-                assert not self.expects_index or self.loss == Loss.ALL, "the definition of the search index is lost"
+            if self.expects_index and self.loss != Loss.ALL:
+                assert documents.has_index(wire), "the definition of the search index is lost"
+                assert wire.ask("EXISTS", *documents.QUIET_KEYS) == len(documents.QUIET_KEYS), "documents are lost"
+            elif not documents.has_index(wire):
                 wire.ask(*documents.CREATE)
             self.deployment.note(f"verified the index of {documents.verify(wire)} documents")
+            documents.prepare(wire)
         self.await_equal_copies()
         self.expects_index = True
         return True
