@@ -149,6 +149,23 @@ START_TEST(a_busy_script_sends_no_client_after_a_key_that_it_has_deleted) {
 END_TEST
 
 /* A successor may have the key again, or may have made it. */
+/* Reads a key until the node refuses. The node closes the connection instead, if its lease ends
+ * between a read and the reply. */
+static void await_refused_read(const struct server *node) {
+    for (struct patience patience = PATIENCE;;) {
+        redisContext *client = server_connect(node);
+        redisReply *reply = redisCommand(client, "GET {a}stays");
+        const bool is_refused = reply != NULL && reply->type == REDIS_REPLY_ERROR &&
+                                strstr(reply->str, "CLUSTERDOWN") != NULL;
+        freeReplyObject(reply);
+        redisFree(client);
+        if (is_refused) {
+            return;
+        }
+        patience_wait(&patience, "port %d does not refuse reads", node->port);
+    }
+}
+
 START_TEST(a_primary_without_its_lease_calls_no_key_missing) {
     struct move move = move_start(NODE_TIMEOUT);
     struct server replica = node_start(NULL);
@@ -160,7 +177,7 @@ START_TEST(a_primary_without_its_lease_calls_no_key_missing) {
     node_expect_soon(&move.nodes[SOURCE], "tarn_cluster_voters:3", "INFO cluster");
     server_pause(&replica);
     server_pause(&move.nodes[TARGET]);
-    node_expect_soon(&move.nodes[SOURCE], "-CLUSTERDOWN", "GET {a}stays");
+    await_refused_read(&move.nodes[SOURCE]);
     EXPECT_PART(move.clients[SOURCE], "-CLUSTERDOWN", "GET {a}missing");
     redisFree(client);
     server_kill(&replica);
