@@ -117,7 +117,8 @@ class Repairs:
             machine.replace_disk()
             self.deployment.start(machine)
             return True
-        if FREE_DISK.search(line) and (full := [machine for machine in self.foreign_files if f"{machine.ip}:" in text]):
+        if FREE_DISK.search(line) and (full := [machine for machine in self.foreign_files
+                                                if f"{machine.ip}:" in text or f"{machine.name}:" in text]):
             self.deployment.note(f"follow at {full[0]}: {line}")
             self.foreign_files.pop(full[0]).unlink()
             return True
