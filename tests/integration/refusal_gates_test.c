@@ -148,7 +148,6 @@ START_TEST(a_busy_script_sends_no_client_after_a_key_that_it_has_deleted) {
 }
 END_TEST
 
-/* A successor may have the key again, or may have made it. */
 /* Reads a key until the node refuses. The node closes the connection instead, if its lease ends
  * between a read and the reply. */
 static void await_refused_read(const struct server *node) {
@@ -166,6 +165,7 @@ static void await_refused_read(const struct server *node) {
     }
 }
 
+/* A successor may have the key again, or may have made it. */
 START_TEST(a_primary_without_its_lease_calls_no_key_missing) {
     struct move move = move_start(NODE_TIMEOUT);
     struct server replica = node_start(NULL);

@@ -62,8 +62,8 @@ CPU_TARGET_AVX2 static uint32_t hamming_avx2(const uint64_t *signs, const uint64
     return hamming_by_words(signs, planes, words);
 }
 
-/* Memory limits a scan. This kernel needs half the instructions of dot_avx2(), so the CPU overlaps
- * more cache misses of the next rows. */
+/* Computes the dot product with half the instructions of dot_avx2(). A scan mostly waits for
+ * memory, and shorter code lets the CPU start loading the next rows earlier. */
 CPU_TARGET_AVX512 static int32_t dot_avx512(const int8_t *code, const int16_t *query,
                                             size_t count) {
     const size_t step = (size_t)2 * KERNEL_DOT_STEP;

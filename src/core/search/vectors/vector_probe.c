@@ -137,7 +137,8 @@ static void filter_by_sketches(const struct vector_probe *probe, const struct ve
     batch->count = kept;
 }
 
-/* Writes a candidate for each row whose codes allow `distance_max`. Returns their number. */
+/* Writes a candidate for each row whose lower distance bound is at most `distance_max`. Returns
+ * the number of candidates. */
 static size_t scan_codes(const struct vector_probe *probe, const struct vector_column *column,
                          const struct batch *batch, float distance_max,
                          struct vector_candidate *candidates) {

@@ -58,14 +58,16 @@ void sketch_query_free(struct sketch_query *query);
 /* Sets the finite distance for sketch_query_rejects(). */
 void sketch_query_limit(struct sketch_query *query, float distance_max);
 
-/* Returns the lowest estimate that a vector of this length is likely to get if it is within the
- * limit. */
+/* Returns the estimated cosine below which a vector of this length is rejected: the cosine that
+ * the distance limit requires, minus the tolerated error of the estimate. */
 static inline double sketch_estimate_min(const struct sketch_query *query, double length) {
-    /* A zero vector makes this infinite, which is right, or NaN, which rejects nothing. */
+    /* The required cosine. For a zero vector it is +infinity if the vector is beyond the limit,
+     * and otherwise -infinity or NaN, which both keep the vector. */
     const double needed =
         (query->dot_base + query->dot_growth * length * length) / (length * query->length);
     const double sine_squared = needed < 1 ? 1 - needed * needed : 0;
-    /* The rounding of the query biases the estimate for a vector that is nearly opposite. */
+    /* Reject nothing unless a positive cosine is required, because rounding the query biases the
+     * estimate for nearly opposite vectors. */
     return needed > 0 ? needed - sqrt(query->sketch_spread * sine_squared + query->query_spread)
                       : -INFINITY;
 }

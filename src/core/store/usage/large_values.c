@@ -122,7 +122,7 @@ void large_values_offer(struct store *store, uint16_t slot, uint64_t hash, size_
         grow(store);
     }
     struct large_value *row = choose_row(store->large_values, hash);
-    /* Doubling can leave all rows of a bucket together. */
+    /* Repeat, because the bucket can still be full after the list has doubled. */
     while (row->bytes != 0 && row->hash != hash && free_a_row(store, row)) {
         row = choose_row(store->large_values, hash);
     }
