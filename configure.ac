@@ -5,7 +5,10 @@ AC_CONFIG_AUX_DIR([build-aux])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects dist-xz no-dist-gzip -Wall])
 AM_SILENT_RULES([yes])
 
+dnl The default compiler may be too old. In a cross build, autoconf finds the one for the host.
+AS_IF([test -z "$CC$host_alias"], [CC=`"$srcdir/deps/compiler"` || AC_MSG_ERROR([no suitable C compiler])])
 AC_PROG_CC
+CC=$CC "$srcdir/deps/compiler" >/dev/null || AC_MSG_ERROR([no suitable C compiler])
 : ${ARFLAGS=cr}
 AC_SUBST([ARFLAGS])
 AM_PROG_AR
@@ -36,10 +39,15 @@ AC_ARG_WITH([systemdsystemunitdir],
 
 dnl The dialect and the warnings are ours; CFLAGS stays the user's (-g -O2 by default). NDEBUG is
 dnl never defined: assertions are part of the program.
-TARN_CFLAGS="-std=gnu11 -pthread -Wall -Wextra -Wshadow -Wconversion"
+TARN_CFLAGS="-std=gnu23 -pthread -Wall -Wextra -Wshadow -Wconversion"
 dnl On arm64, the compiler would fuse multiplications and additions. That changes their rounding, so
 dnl coordinates and distances would differ from those on x86-64.
 TARN_CFLAGS="$TARN_CFLAGS -ffp-contract=off"
+dnl Tarn relies on {0} to clear a whole union. Clang does that, but GCC needs this option.
+saved_CFLAGS=$CFLAGS
+CFLAGS="$CFLAGS -fzero-init-padding-bits=unions"
+AC_COMPILE_IFELSE([AC_LANG_PROGRAM()], [TARN_CFLAGS="$TARN_CFLAGS -fzero-init-padding-bits=unions"])
+CFLAGS=$saved_CFLAGS
 AS_IF([test "x$enable_werror" = xyes], [TARN_CFLAGS="$TARN_CFLAGS -Werror"])
 AS_IF([test "x$enable_checks" = xyes], [AC_DEFINE([TARN_CHECKS], [1], [This is a test build.])])
 
@@ -124,7 +132,7 @@ AS_IF([test "x$hashes_strings" = xyes], [
 ], [AC_MSG_WARN([Lua scripts that read thousands of long, similar strings will be slow.
     To avoid this, build natively with a static Lua 5.1 library, such as Debian's liblua5.1.a])])
 AC_CHECK_HEADER([xxhash.h], [], [AC_MSG_ERROR([xxhash.h is missing: run deps/install])])
-dnl With -Og, gcc 12 cannot inline the functions that xxHash 0.8.1 forces inline.
+dnl With -Og, GCC cannot inline the functions that xxHash 0.8.1 forces inline.
 AC_COMPILE_IFELSE([AC_LANG_SOURCE([[#define XXH_STATIC_LINKING_ONLY
 #define XXH_IMPLEMENTATION
 #include <xxhash.h>]])], [], [XXHASH_CFLAGS=-DXXH_NO_INLINE_HINTS=1])

@@ -59,7 +59,7 @@ import transactions
 import undo
 from peers import TARN, Program, peers_find
 from rows import ROWS, TARGETS
-from server import Refused, store_start
+from server import Refused, compile_command, store_start
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 TOP = os.path.dirname(os.path.dirname(HERE))
@@ -104,9 +104,7 @@ class Bench:
         """Makes the program that is called as its first source is."""
         binary = os.path.join(self.directory, names[0])
         sources = [os.path.join(HERE, name + ".c") for name in names]
-        compiler = os.environ.get("CC", "cc").split()
-        subprocess.run(compiler + ["-std=gnu11", "-O2", "-Wall", "-Wextra", "-o", binary, *sources, *flags],
-                       check=True)
+        subprocess.run([*compile_command(), "-o", binary, *sources, *flags], check=True)
         return binary
 
     def wants_row(self, name):

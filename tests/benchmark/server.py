@@ -16,6 +16,12 @@ class Refused(RuntimeError):
     """A server has answered a command with an error."""
 
 
+def compile_command():
+    """Returns the compiler and its options for a load generator."""
+    script = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../deps/compiler")
+    return [*subprocess.check_output([script], text=True).split(), "-std=gnu23", "-O2", "-Wall", "-Wextra"]
+
+
 def free_port():
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))

@@ -20,6 +20,7 @@ sys.path[:0] = [os.path.join(HERE, name) for name in ("../../utils", "../../redi
 sys.dont_write_bytecode = True
 
 # pylint: disable=wrong-import-position
+from server import compile_command
 from two_sites import Node, Site, TwoSites, wait_until
 from writers import Writers
 
@@ -178,7 +179,7 @@ def main() -> None:
     print(f"{f'round trip {options.round_trip:g} ms, write-quorum {options.write_quorum}':44}  result  target")
     if options.only != "roles":
         with TwoSites(shards=1, **settings) as cluster:
-            subprocess.run([*os.environ.get("CC", "cc").split(), "-std=gnu11", "-O2", "-o", cluster.root / "load",
+            subprocess.run([*compile_command(), "-o", cluster.root / "load",
                             *(os.path.join(HERE, f"{name}.c") for name in LOAD_SOURCES)], check=True)
             cluster.form()
             load(cluster.east.primary(), "--fill", "--pipeline", 16)

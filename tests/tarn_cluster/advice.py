@@ -60,8 +60,9 @@ class Faults(ctypes.Structure):
 def build_injector(directory: str) -> str:
     """Compiles the fault injector, and returns its path."""
     library = os.path.join(directory, "injector.so")
-    subprocess.run(["cc", "-std=c11", "-fPIC", "-shared", f"-I{TOP}", f"{TOP}/tests/integration/injector.c", "-o", library,
-                    "-ldl"], check=True)
+    compiler = subprocess.check_output([f"{TOP}/deps/compiler"], text=True).split()
+    subprocess.run([*compiler, "-std=c23", "-fPIC", "-shared", f"-I{TOP}", f"{TOP}/tests/integration/injector.c",
+                    "-o", library, "-ldl"], check=True)
     return library
 
 

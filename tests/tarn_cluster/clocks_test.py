@@ -13,7 +13,7 @@ from functools import partial
 from typing import List
 from unittest import mock
 
-from advice import Faults
+from advice import Faults, build_injector
 from compat.cluster import wait_until
 from compat.server import port_pick
 from tarn_cluster.link import Access, Address, Link
@@ -32,10 +32,8 @@ class ShiftedClocks(Tools):
 
     def setUp(self) -> None:
         super().setUp()
-        library, table = os.path.join(self.folder, "injector.so"), os.memfd_create("faults")
+        library, table = build_injector(self.folder), os.memfd_create("faults")
         self.addCleanup(os.close, table)
-        subprocess.run(["cc", "-std=c11", "-fPIC", "-shared", f"-I{TOP}", f"{TOP}/tests/integration/injector.c", "-o", library,
-                        "-ldl"], check=True)
         os.ftruncate(table, 65536 * ctypes.sizeof(Faults))
         self.table = mmap.mmap(table, 0)
         self.popen = partial(subprocess.Popen, pass_fds=[table],
