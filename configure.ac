@@ -106,7 +106,7 @@ AC_MSG_CHECKING([whether Lua can hash all characters of long strings])
 saved_CPPFLAGS=$CPPFLAGS
 saved_LIBS=$LIBS
 lua_archive=`AS_ECHO(["$LUA_LIBS"]) | sed 's/-l\(lua@<:@^ @:>@*\)/-l:lib\1.a/g'`
-CPPFLAGS="$CPPFLAGS $LUA_CFLAGS -I$srcdir/src"
+CPPFLAGS="$CPPFLAGS -std=gnu23 $LUA_CFLAGS -I$srcdir/src"
 for layout in "-Wl,-T,$srcdir/src/base/interpreter/lua.ld" ""; do
     lua_with_table="-Wl,--wrap=luaS_newlstr -Wl,-u,__wrap_luaS_newlstr $lua_archive"
     LIBS="$layout $lua_with_table $saved_LIBS -lm"

@@ -6,7 +6,7 @@
 
 /* No allocation, no stdio: the assertion that broke may be the allocator's, or stand in a signal
  * handler. */
-_Noreturn void assertion_failed(const char *file, int line, const char *fact) {
+[[noreturn]] void assertion_failed(const char *file, int line, const char *fact) {
     char bytes[ASSERTION_TEXT_BYTES_MAX];
     struct fixed_text text = {.bytes = bytes, .capacity = sizeof(bytes)};
     fixed_text_string(&text, "\n=== ASSERTION FAILED ===\n==> ");

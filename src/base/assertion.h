@@ -28,6 +28,6 @@
 #define LIKELY(fact) __builtin_expect(!!(fact), 1)
 #define UNLIKELY(fact) __builtin_expect(!!(fact), 0)
 
-_Noreturn void assertion_failed(const char *file, int line, const char *fact);
+[[noreturn]] void assertion_failed(const char *file, int line, const char *fact);
 
 #endif

@@ -7,8 +7,6 @@
 #ifndef TARN_BASE_BUILD_COMMIT_H
 #define TARN_BASE_BUILD_COMMIT_H
 
-#include <stdbool.h>
-
 struct build_commit {
     const char *name; /* "2dece86a", "2dece86a-dirty" or "unknown" */
     const char *sha;  /* 8 hex digits; all zeros if unknown, as in Redis */

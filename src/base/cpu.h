@@ -10,8 +10,6 @@
 #ifndef TARN_BASE_CPU_H
 #define TARN_BASE_CPU_H
 
-#include <stdbool.h>
-
 /* Ordered by preference, with the best last. */
 enum cpu_vectors {
     CPU_VECTORS_PORTABLE, /* no particular instructions */

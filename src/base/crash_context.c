@@ -6,7 +6,7 @@
 
 #define NAME_BYTES_MAX 128
 
-_Thread_local const struct crash_context *crash_context_innermost;
+thread_local const struct crash_context *crash_context_innermost;
 static atomic_bool has_report;
 
 void crash_context_append_name(struct fixed_text *text, struct span name) {
@@ -35,7 +35,7 @@ static void describe_reason(struct fixed_text *text, const void *reason) {
 }
 
 /* A write from here could block forever, whereas the crash report has a deadline. */
-_Noreturn void crash_abort(const char *reason) {
+[[noreturn]] void crash_abort(const char *reason) {
     struct crash_context context;
     crash_context_enter(&context, describe_reason, reason);
     if (!atomic_load(&has_report)) {

@@ -22,7 +22,7 @@ struct crash_context {
 };
 
 /* Thread-local, because a signal handler gets no arguments. */
-extern _Thread_local const struct crash_context *crash_context_innermost;
+extern thread_local const struct crash_context *crash_context_innermost;
 
 static inline void crash_context_enter(struct crash_context *context, crash_describe describe,
                                        const void *subject) {
@@ -44,7 +44,7 @@ void crash_context_append_name(struct fixed_text *text, struct span name);
 
 /* Aborts the process. `reason` consists of whole lines. It becomes part of the crash report, or is
  * logged directly in a program that has none. */
-_Noreturn void crash_abort(const char *reason);
+[[noreturn]] void crash_abort(const char *reason);
 /* Declares that a crash report will show the reason of crash_abort(). */
 void crash_context_expect_report(void);
 

@@ -37,8 +37,8 @@ struct header {
     struct header *next_free;
 };
 
-_Static_assert(sizeof(struct header) <= FILE_HEAP_ALIGNMENT_MIN, "a header costs one alignment");
-_Static_assert(FILE_HEAPS_MAX == 64, "a word has a bit for every heap");
+static_assert(sizeof(struct header) <= FILE_HEAP_ALIGNMENT_MIN, "a header costs one alignment");
+static_assert(FILE_HEAPS_MAX == 64, "a word has a bit for every heap");
 
 struct file_heap {
     /* The mapping's address and, in ORDER_MASK, the logarithm of its size; or 0. One word lets

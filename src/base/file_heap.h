@@ -17,7 +17,6 @@
 #define TARN_BASE_FILE_HEAP_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 #include "base/heap_slabs.h"
 
-_Static_assert(sizeof(struct heap_slab) <= SLAB_HEADER_BYTES, "the slab header fits its space");
+static_assert(sizeof(struct heap_slab) <= SLAB_HEADER_BYTES, "the slab header fits its space");
 
 /* Returns the end of the last object that fits into the first size_bytes of the slab. */
 static char *end_within(struct heap_slab *slab, size_t size_bytes) {

@@ -2,7 +2,6 @@
 #ifndef TARN_BASE_IP_TEXT_H
 #define TARN_BASE_IP_TEXT_H
 
-#include <stdbool.h>
 #include <string.h>
 
 /* Whether the address is valid only on this host. */

@@ -4,7 +4,6 @@
 #ifndef TARN_BASE_LIST_H
 #define TARN_BASE_LIST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct list {

@@ -11,7 +11,6 @@
 #ifndef TARN_BASE_LOGGER_H
 #define TARN_BASE_LOGGER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A line with its prefix and newline; what a message has more is cut. */

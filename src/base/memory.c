@@ -81,7 +81,7 @@ uint64_t memory_address_limit(void) {
 #define ALL_ARENAS "stats.arenas." TEXT_OF_VALUE(MALLCTL_ARENAS_ALL) "."
 
 /* Written by hand: whoever has no memory cannot format. */
-static _Noreturn void memory_exhausted(size_t size_bytes) {
+[[noreturn]] static void memory_exhausted(size_t size_bytes) {
     char text[96] = "Out of memory: an allocation of ";
     size_t length = strlen(text);
     length += number_format_unsigned(text + length, size_bytes);

@@ -7,7 +7,6 @@
 #ifndef TARN_BASE_MEMORY_H
 #define TARN_BASE_MEMORY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

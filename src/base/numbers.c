@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -32,8 +33,8 @@ bool number_parse_unsigned(struct span text, uint64_t *number) {
     }
     if (text.length > safe) {
         char last = text.bytes[safe];
-        if (!is_digit(last) || __builtin_mul_overflow(value, (uint64_t)10, &value) ||
-            __builtin_add_overflow(value, (uint64_t)(last - '0'), &value)) {
+        if (!is_digit(last) || ckd_mul(&value, value, (uint64_t)10) ||
+            ckd_add(&value, value, (uint64_t)(last - '0'))) {
             return false;
         }
     }
@@ -185,15 +186,15 @@ bool number_parse_memory(struct span text, int64_t *size_bytes) {
     size_t place = 0;
     int64_t value = 0;
     for (; place < text.length && is_digit(text.bytes[place]); place++) {
-        if (__builtin_mul_overflow(value, (int64_t)10, &value) ||
-            __builtin_add_overflow(value, (int64_t)(text.bytes[place] - '0'), &value)) {
+        if (ckd_mul(&value, value, (int64_t)10) ||
+            ckd_add(&value, value, (int64_t)(text.bytes[place] - '0'))) {
             return false;
         }
     }
     struct span unit = span_of(text.bytes + place, text.length - place);
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
         if (span_is(unit, units[i].name)) {
-            return !__builtin_mul_overflow(value, units[i].bytes, size_bytes);
+            return !ckd_mul(size_bytes, value, units[i].bytes);
         }
     }
     return false;

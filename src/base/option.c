@@ -15,7 +15,7 @@ union value {
     struct option_list list;
 };
 
-_Static_assert(sizeof(enum option_type) == sizeof(int), "an enum's field is written as an int");
+static_assert(sizeof(enum option_type) == sizeof(int), "an enum's field is written as an int");
 
 /* As span_is(), but most texts are ruled out without measuring their length. */
 static bool is_name(struct span name, const char *text) {

@@ -14,7 +14,7 @@
 /* The memory bound leaves this fraction of the allocated memory for copies, even at maxmemory. */
 #define SLACK_SHARE 16
 
-_Thread_local struct paging *paging_of_thread;
+thread_local struct paging *paging_of_thread;
 static atomic_uint_least64_t maxmemory;
 
 void paging_set_maxmemory(uint64_t bytes) {

@@ -63,7 +63,7 @@ bool paging_try_reserve_block(struct block **block, size_t capacity);
 
 /* ---- for memory.c ---- */
 
-extern _Thread_local struct paging *paging_of_thread;
+extern thread_local struct paging *paging_of_thread;
 
 /* Whether the functions below must replace the allocator's. */
 static inline bool paging_is_in_use(void) {

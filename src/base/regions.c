@@ -9,7 +9,7 @@
 #define LAZY_PIECES 16
 #define ALL_PIECES UINT64_MAX
 
-_Static_assert(REGION_PIECES == 64, "a word has a bit for every piece");
+static_assert(REGION_PIECES == 64, "a word has a bit for every piece");
 
 /* Of the whole process. */
 static atomic_size_t taken_bytes;

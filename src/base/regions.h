@@ -27,7 +27,6 @@
 
 #include "base/list.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,6 @@
 #ifndef TARN_BASE_SPAN_H
 #define TARN_BASE_SPAN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 

@@ -23,7 +23,7 @@ void diverged_transactions_free(struct diverged_transactions *transactions) {
     memory_free(transactions->items);
 }
 
-_Static_assert(offsetof(struct diverged_transaction, id) == 0, "an item compares like its ID");
+static_assert(offsetof(struct diverged_transaction, id) == 0, "an item compares like its ID");
 
 static int compare_ids(const void *one, const void *other) {
     return memcmp(one, other, PROMISE_ID_BYTES);

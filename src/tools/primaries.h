@@ -10,7 +10,6 @@
 #include "base/span.h"
 #include "core/store/slot.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PRIMARIES_MAX 1024

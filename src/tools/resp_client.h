@@ -10,7 +10,6 @@
 #include "base/io/exchange.h"
 #include "tools/tool_tls.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A reply, and what a server may hold it back for. */

@@ -4,8 +4,6 @@
 #ifndef TARN_TOOLS_SNAPSHOT_CONVERSION_H
 #define TARN_TOOLS_SNAPSHOT_CONVERSION_H
 
-#include <stdbool.h>
-
 #define SNAPSHOT_IMPORT_DATABASES 16 /* as databases' default */
 
 /* The word is one of these actions. */

@@ -10,7 +10,6 @@
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -47,7 +46,7 @@ int close(int fd) {
 }
 
 static bool is_background_thread(void) {
-    static _Thread_local char name[NAME_BYTES];
+    static thread_local char name[NAME_BYTES];
     if (name[0] == '\0') {
         prctl(PR_GET_NAME, name);
     }
@@ -60,7 +59,7 @@ ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset) {
     if (twin_of(fd) == 0 || size > READ_BYTES_MAX || is_background_thread()) {
         return syscall(SYS_pread64, fd, buf, nbytes, offset);
     }
-    _Alignas(BLOCK_BYTES) char blocks[READ_BYTES_MAX];
+    alignas(BLOCK_BYTES) char blocks[READ_BYTES_MAX];
     const ssize_t got = syscall(SYS_pread64, twin_of(fd), blocks, size, offset - (off_t)before);
     if (got <= (ssize_t)before) {
         return got < 0 ? got : 0;

@@ -14,7 +14,6 @@
 
 #include "options.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct generator;

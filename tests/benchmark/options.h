@@ -3,7 +3,6 @@
 #ifndef BENCHMARK_OPTIONS_H
 #define BENCHMARK_OPTIONS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

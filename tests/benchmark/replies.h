@@ -5,7 +5,6 @@
 #ifndef BENCHMARK_REPLIES_H
 #define BENCHMARK_REPLIES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

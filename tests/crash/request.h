@@ -7,7 +7,6 @@
 #ifndef TARN_TESTS_CRASH_REQUEST_H
 #define TARN_TESTS_CRASH_REQUEST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

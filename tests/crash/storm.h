@@ -15,7 +15,6 @@
 #ifndef TARN_TESTS_CRASH_STORM_H
 #define TARN_TESTS_CRASH_STORM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define STORM_REPORT_BYTES 4096

@@ -411,7 +411,7 @@ static const struct kind kinds[] = {
     {"LLEN of all", send_lengths, check_sum, LISTS, true},
     {"LMOVE", send_move, NULL, LISTS, false},
 };
-_Static_assert(UNIT_COUNT(kinds) <= KINDS_MAX, "an actor counts each kind");
+static_assert(UNIT_COUNT(kinds) <= KINDS_MAX, "an actor counts each kind");
 
 /* ---- steps ---- */
 

@@ -24,7 +24,6 @@
 #define TARN_TESTS_HISTORY_ACTOR_H
 
 #include <hiredis/hiredis.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

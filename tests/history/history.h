@@ -12,7 +12,6 @@
 #ifndef TARN_TESTS_HISTORY_HISTORY_H
 #define TARN_TESTS_HISTORY_HISTORY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,6 @@
 
 #include "tests/integration/disk_calls.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -52,5 +51,5 @@ ssize_t pwritev(int fd, const struct iovec *iovec, int count, off_t offset) {
 }
 
 /* The same functions, by the names that programs with large file offsets use. */
-__typeof__(pread) pread64 __attribute__((alias("pread")));
-__typeof__(pwritev) pwritev64 __attribute__((alias("pwritev")));
+typeof(pread) pread64 __attribute__((alias("pread")));
+typeof(pwritev) pwritev64 __attribute__((alias("pwritev")));

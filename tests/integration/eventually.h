@@ -23,7 +23,6 @@
 #ifndef TARN_TESTS_INTEGRATION_EVENTUALLY_H
 #define TARN_TESTS_INTEGRATION_EVENTUALLY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PATIENCE_TIMEOUT_MS 60000
@@ -52,7 +51,7 @@ struct patience {
 bool patience_pause(struct patience *patience);
 
 /* Fails the test at the place where the wait was declared. */
-_Noreturn void patience_fail(const struct patience *patience, const char *format, ...)
+[[noreturn]] void patience_fail(const struct patience *patience, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Ends a failed attempt. The printf arguments are evaluated only on timeout. */

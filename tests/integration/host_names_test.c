@@ -11,7 +11,7 @@
 #define LONG_NAME                                                                                  \
     LABEL LABEL LABEL "abcdefghijklmnopqrstuvwxyz0123456789abcdefghijklmnopqrst.invalid"
 
-_Static_assert(sizeof(LONG_NAME) == 253 + 1, "the longest name");
+static_assert(sizeof(LONG_NAME) == 253 + 1, "the longest name");
 
 /* A port that takes TLS handshakes in place of a server. */
 struct gateway {

@@ -167,7 +167,7 @@ static int shift_clock(int result, time_t *seconds) {
         if (symbol == NULL) {                                                                      \
             symbol = dlsym(RTLD_NEXT, #name);                                                      \
         }                                                                                          \
-        __typeof__(wrap_##name) *next = __extension__(__typeof__(wrap_##name) *) symbol;           \
+        typeof(wrap_##name) *next = __extension__(typeof(wrap_##name) *) symbol;                   \
         return (expression);                                                                       \
     }
 

@@ -26,7 +26,7 @@ bool server_takes_preloads(void) {
 }
 
 bool server_is_sanitized(void) {
-    static _Thread_local int answer = -1;
+    static thread_local int answer = -1;
     if (answer < 0) {
         answer = server_has_symbol("__asan_init") || server_has_symbol("__tsan_init");
     }

@@ -3,7 +3,6 @@
 #ifndef TARN_TESTS_INTEGRATION_SANITIZED_H
 #define TARN_TESTS_INTEGRATION_SANITIZED_H
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -72,7 +72,7 @@ static struct soak_actor actor_draw(struct soak *soak, struct soak_round *round,
 
 /* Starts the client threads of all nodes. */
 static void clients_start(struct soak *soak, struct soak_round *round, struct cast *cast) {
-    _Static_assert(offsetof(struct soak_chain, actor) == 0, "a chain's thread gets its actor");
+    static_assert(offsetof(struct soak_chain, actor) == 0, "a chain's thread gets its actor");
     for (int i = 0; i < RECORDERS; i++) {
         struct soak_actor actor = actor_draw(soak, round, i % SOAK_NODES);
         actor.is_secure = i >= SOAK_NODES;

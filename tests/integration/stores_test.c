@@ -171,7 +171,7 @@ struct pusher {
 };
 
 #define BURST 5 /* pushes that are sent together */
-_Static_assert(PUSHES_MAX / 10 % BURST == 0, "a client sends whole bursts");
+static_assert(PUSHES_MAX / 10 % BURST == 0, "a client sends whole bursts");
 
 static redisReply *reply_read(redisContext *link) {
     redisReply *reply = NULL;

@@ -21,7 +21,7 @@ static redisContext *connect_and_say(const struct server *server, const char *co
 
 /* Finishes what is in the worker's own list, its predecessor's jobs too, and then takes the next
  * job; until it is killed. */
-static _Noreturn void work(const struct server *server, int number) {
+[[noreturn]] static void work(const struct server *server, int number) {
     redisContext *client = redisConnect("127.0.0.1", server->port);
     for (;;) {
         redisReply *reply = redisCommand(client, "LMOVE working:%d done LEFT RIGHT", number);

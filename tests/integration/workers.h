@@ -5,7 +5,6 @@
 #define TARN_TESTS_INTEGRATION_WORKERS_H
 
 #include <check.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -21,7 +21,7 @@
 #define LOOK_BACK_MS 6000
 
 /* Sets of keys have a bit for each. */
-_Static_assert(WORLD_KEYS <= 64, "a set of keys is one word");
+static_assert(WORLD_KEYS <= 64, "a set of keys is one word");
 #define KEY_BIT(key) (UINT64_C(1) << (key))
 
 struct undoing {

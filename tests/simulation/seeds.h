@@ -5,7 +5,6 @@
 #ifndef TARN_TESTS_SIMULATION_SEEDS_H
 #define TARN_TESTS_SIMULATION_SEEDS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #ifdef TARN_SANITIZED

@@ -8,7 +8,6 @@
  * Packets keep their order. The program exits at the end of its input.
  */
 #include <poll.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sysexits.h>

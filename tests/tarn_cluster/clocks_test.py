@@ -20,7 +20,7 @@ from tarn_cluster.link import Access, Address, Link
 from tarn_cluster.node import own_row
 from tarn_cluster.restore import slot_of
 from tarn_cluster.undo_clocks import went_back
-from undo_test import ANSWER_SECONDS_MAX, DATA, IN_CLUSTER, TARN_SERVER, TOP, Node, Tools
+from undo_test import ANSWER_SECONDS_MAX, DATA, IN_CLUSTER, TARN_SERVER, Node, Tools
 
 HOUR = 3600
 TTL = 1800

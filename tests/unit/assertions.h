@@ -7,7 +7,6 @@
 #define TARN_TESTS_UNIT_ASSERTIONS_H
 
 #include <check.h>
-#include <stdbool.h>
 #include <string.h>
 
 struct string_assertion {

@@ -13,7 +13,6 @@
 
 #include "tests/unit/unit.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/resource.h>
 #include <unistd.h>

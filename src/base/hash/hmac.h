@@ -6,8 +6,6 @@
 
 #include "base/span.h"
 
-#include <stdbool.h>
-
 #define HMAC_BYTES 32
 
 struct hmac;

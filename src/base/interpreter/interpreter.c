@@ -26,7 +26,7 @@
 #define GROWTH_STEP_BYTES ((size_t)4 * 1024 * 1024)
 /* The available memory that a step needs, including the allocator's rounding. */
 #define GROWTH_HEADROOM_BYTES (GROWTH_STEP_BYTES + GROWTH_STEP_BYTES / 2)
-_Static_assert(GROWTH_HEADROOM_BYTES > HEADROOM_SMALL_BYTES, "smaller sizes always fit");
+static_assert(GROWTH_HEADROOM_BYTES > HEADROOM_SMALL_BYTES, "smaller sizes always fit");
 
 /* A run may grow by about this much even if no memory is available. Small scripts then still
  * complete, so they neither lose the elements that they have popped, nor fail to delete keys. */

@@ -26,7 +26,6 @@
 
 #include <lua.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Memory of one state. Garbage counts until it is collected, which a run does in time unless it

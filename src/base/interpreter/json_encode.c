@@ -242,7 +242,7 @@ static void append_value(const struct encoder *encoder, int depth) {
             buffer_append(encoder->output, "null", 4);
             break;
         }
-        /* fall through */
+        [[fallthrough]];
     default:
         refuse(encoder, -1, "type not supported");
     }

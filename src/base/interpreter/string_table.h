@@ -16,7 +16,6 @@
 #define TARN_INTERPRETER_STRING_TABLE_H
 
 #include <lua.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #ifndef TARN_IO_ADDRESS_RANGE_H
 #define TARN_IO_ADDRESS_RANGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct address_range {

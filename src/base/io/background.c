@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <semaphore.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 
 struct background_job {
     struct mailbox_node node;

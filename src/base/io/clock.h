@@ -5,7 +5,6 @@
 #define TARN_IO_CLOCK_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct mutex;

@@ -9,7 +9,6 @@
 #ifndef TARN_IO_CONTROL_GROUP_H
 #define TARN_IO_CONTROL_GROUP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The limit of this process in whole processors, at least 1. UINT32_MAX if there is no limit. */

@@ -182,7 +182,7 @@ static void accept_signal(int number, void (*handler)(int)) {
 }
 
 /* Ends the process with the signal of the crash. Process 1 ignores it, and exits instead. */
-static _Noreturn void end_process(void) {
+[[noreturn]] static void end_process(void) {
     const int number = atomic_load(&crash.signal_number);
     accept_signal(number, SIG_DFL);
     (void)raise(number);
@@ -195,7 +195,7 @@ static void alarm_arrived(int number) {
 }
 
 /* Holds a thread while another one reports, and enforces the deadline. */
-static _Noreturn void supervise(const siginfo_t *cause, void *registers) {
+[[noreturn]] static void supervise(const siginfo_t *cause, void *registers) {
     if (crash_threads_own() != NULL) {
         crash_threads_capture(crash_threads_own(), cause, registers);
     }

@@ -21,8 +21,8 @@
 #define OVERFLOW_DISTANCE_BYTES ((uintptr_t)64 * 1024)
 
 static struct crash_thread threads[CRASH_THREADS_MAX];
-static _Thread_local struct crash_thread *own;
-static _Thread_local sigjmp_buf *volatile recovery;
+static thread_local struct crash_thread *own;
+static thread_local sigjmp_buf *volatile recovery;
 
 /* Stores the calling thread's return addresses. musl cannot do that. */
 static void unwind(void **frames, int count_max) {

@@ -15,7 +15,7 @@
 
 /* The stack for signal handlers, which cannot run on a stack that has overflowed. */
 struct crash_stack {
-    _Alignas(16) char bytes[64 * 1024];
+    alignas(16) char bytes[64 * 1024];
 };
 
 struct crash_thread {

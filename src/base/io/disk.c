@@ -597,7 +597,7 @@ size_t disk_peek(const struct disk *disk, const char *name, void *bytes, size_t 
 size_t disk_peek_direct(const struct disk *disk, const char *name, void *bytes, size_t length,
                         uint64_t offset) {
     ASSERT(length <= BLOCK_BYTES);
-    _Alignas(BLOCK_BYTES) unsigned char blocks[2 * BLOCK_BYTES];
+    alignas(BLOCK_BYTES) unsigned char blocks[2 * BLOCK_BYTES];
     const size_t skipped = offset % BLOCK_BYTES;
     if (peek(disk, name, O_DIRECT, (struct iovec){blocks, sizeof(blocks)}, offset - skipped) <
         skipped + length) {

@@ -9,7 +9,6 @@
 #ifndef TARN_IO_DISK_H
 #define TARN_IO_DISK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -15,7 +15,7 @@
 
 /* The state of one thread. Only that thread writes it. */
 struct watched {
-    _Alignas(CACHE_LINE_BYTES) atomic_bool is_used;
+    alignas(CACHE_LINE_BYTES) atomic_bool is_used;
     atomic_bool awaits_sync;
     atomic_int urgency;
     atomic_int_least64_t began_us; /* 0: no operation is in progress */
@@ -25,7 +25,7 @@ struct watched {
 };
 
 static struct watched threads[THREADS_MAX];
-static _Thread_local struct watched *own;
+static thread_local struct watched *own;
 /* The time per unit that the last large transfer took. */
 static atomic_int_least64_t unit_us;
 

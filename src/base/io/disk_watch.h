@@ -14,7 +14,6 @@
 #ifndef TARN_IO_DISK_WATCH_H
 #define TARN_IO_DISK_WATCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The disk counts as hung when it has blocked requests for this long. */

@@ -4,6 +4,7 @@
 #include "base/io/tls/tls_transport.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 
 #define READ_BYTES ((size_t)64 * 1024)
 /* A waiting thread looks at *is_stopping after each of these periods. */
@@ -17,7 +18,7 @@ static bool is_to_stop(const struct exchange *exchange) {
  * set. */
 static bool wait_for(struct exchange *exchange, unsigned events) {
     int64_t until_ms;
-    if (__builtin_add_overflow(clock_monotonic_us() / 1000, exchange->timeout_ms, &until_ms)) {
+    if (ckd_add(&until_ms, clock_monotonic_us() / 1000, exchange->timeout_ms)) {
         until_ms = INT64_MAX;
     }
     while (!is_to_stop(exchange)) {

@@ -111,7 +111,7 @@ bool logger_thread_stop(void) {
     return is_drained;
 }
 
-_Noreturn void logger_thread_exit(int exit_code) {
+[[noreturn]] void logger_thread_exit(int exit_code) {
     if (queue.has_started) {
         mutex_lock(&queue.mutex);
         await_written(STOP_PATIENCE_US);

@@ -9,8 +9,6 @@
 #ifndef TARN_IO_LOGGER_THREAD_H
 #define TARN_IO_LOGGER_THREAD_H
 
-#include <stdbool.h>
-
 #define LOGGER_QUEUE_LINES 256
 
 /* Starts the thread, once. If the system refuses, each thread keeps writing its own lines. */
@@ -19,6 +17,6 @@ void logger_thread_start(void);
  * then abandoned, and may still read the logger's options. */
 bool logger_thread_stop(void);
 /* Writes the queued lines unless the server log hangs, and calls _exit(). Any thread. */
-_Noreturn void logger_thread_exit(int exit_code);
+[[noreturn]] void logger_thread_exit(int exit_code);
 
 #endif

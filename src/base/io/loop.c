@@ -42,11 +42,11 @@ struct loop {
     size_t ready_capacity;
 };
 
-_Static_assert(sizeof(ev_io) <= LOOP_LIBRARY_BYTES, "a watch has room for the library's");
-_Static_assert(sizeof(ev_timer) <= LOOP_LIBRARY_BYTES, "a timer has room for the library's");
-_Static_assert(_Alignof(ev_io) <= 8 && _Alignof(ev_timer) <= 8, "the room is aligned");
-_Static_assert((int)LOOP_READ == (int)EV_READ && (int)LOOP_WRITE == (int)EV_WRITE,
-               "events need no translation");
+static_assert(sizeof(ev_io) <= LOOP_LIBRARY_BYTES, "a watch has room for the library's");
+static_assert(sizeof(ev_timer) <= LOOP_LIBRARY_BYTES, "a timer has room for the library's");
+static_assert(alignof(ev_io) <= 8 && alignof(ev_timer) <= 8, "the room is aligned");
+static_assert((int)LOOP_READ == (int)EV_READ && (int)LOOP_WRITE == (int)EV_WRITE,
+              "events need no translation");
 
 static ev_io *watch_io(struct loop_watch *watch) {
     return (ev_io *)(void *)watch->library;

@@ -16,7 +16,6 @@
 #ifndef TARN_IO_LOOP_H
 #define TARN_IO_LOOP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct loop;
@@ -35,13 +34,13 @@ typedef void (*loop_timer_function)(void *context);
 struct loop_watch {
     loop_watch_function function;
     void *context;
-    _Alignas(8) unsigned char library[LOOP_LIBRARY_BYTES];
+    alignas(8) unsigned char library[LOOP_LIBRARY_BYTES];
 };
 
 struct loop_timer {
     loop_timer_function function;
     void *context;
-    _Alignas(8) unsigned char library[LOOP_LIBRARY_BYTES];
+    alignas(8) unsigned char library[LOOP_LIBRARY_BYTES];
 };
 
 /* NULL: the kernel has no descriptors left; errno says so. */

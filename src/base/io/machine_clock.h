@@ -19,7 +19,6 @@
 #define TARN_IO_MACHINE_CLOCK_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct machine_reading {

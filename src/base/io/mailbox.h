@@ -16,7 +16,6 @@
 #include "base/units.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 struct mailbox_node {
@@ -26,7 +25,7 @@ struct mailbox_node {
 /* Stands on a cache line of its own, so that the senders' writes disturb nothing else: a structure
  * that holds one comes from memory_alloc_aligned(CACHE_LINE_BYTES, ...). */
 struct mailbox {
-    _Alignas(CACHE_LINE_BYTES) _Atomic(struct mailbox_node *) newest;
+    alignas(CACHE_LINE_BYTES) _Atomic(struct mailbox_node *) newest;
 };
 
 /* The message of type `type` whose member `member` is the node `node`. */

@@ -42,7 +42,7 @@ void mutex_init_spinning(struct mutex *mutex, enum mutex_rank rank) {
 static const char *const rank_names[MUTEX_RANKS_END] = {MUTEX_RANKS(MUTEX_RANK_NAME)};
 
 /* The mutexes that this thread holds, by rank. */
-static _Thread_local const struct mutex *held[MUTEX_RANKS_END];
+static thread_local const struct mutex *held[MUTEX_RANKS_END];
 
 /* Fails an assertion if this thread holds a mutex of rank FIRST or of a later one. */
 static void assert_none_held_from(unsigned first, const struct mutex *taken) {

@@ -16,7 +16,6 @@
 #include "base/assertion.h"
 
 #include <pthread.h>
-#include <stdbool.h>
 
 struct mutex {
     pthread_mutex_t pthread;

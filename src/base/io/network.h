@@ -7,7 +7,6 @@
 #ifndef TARN_IO_NETWORK_H
 #define TARN_IO_NETWORK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -9,7 +9,6 @@
 
 #include "base/io/thread.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct offload;

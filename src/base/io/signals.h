@@ -10,7 +10,6 @@
 #ifndef TARN_IO_SIGNALS_H
 #define TARN_IO_SIGNALS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Blocks SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2 and SIGALRM; ignores SIGPIPE and SIGXFSZ; lets

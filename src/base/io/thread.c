@@ -7,7 +7,6 @@
 #include "base/memory.h"
 
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>

@@ -7,7 +7,6 @@
 
 #include "base/buffer.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 void info_text(struct buffer *info, const char *name, const char *value);

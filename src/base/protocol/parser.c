@@ -11,8 +11,8 @@
 
 /* Arguments shorter than this have no limit to obey: neither a block nor any configured maximum. */
 #define SHORT_LENGTH_END BLOCK_BYTES_MIN
-_Static_assert(SHORT_LENGTH_END <= PARSER_UNAUTHENTICATED_BULK_BYTES_MAX,
-               "a short argument is allowed before authentication");
+static_assert(SHORT_LENGTH_END <= PARSER_UNAUTHENTICATED_BULK_BYTES_MAX,
+              "a short argument is allowed before authentication");
 
 /* The smallest argument, "$0" CR LF CR LF, and the shortest count line, "*1" CR LF. */
 #define ITEM_BYTES_MIN 6
@@ -305,7 +305,7 @@ static inline const char *take_short_items(struct arguments *arguments, const ch
 
 /* Whether the bytes begin with a count line of one digit, and have more behind it. */
 static inline bool has_short_count(const char *bytes, size_t length) {
-    _Static_assert(PARSER_SHORT_ARGUMENTS_MAX == 9, "a short count is any one digit");
+    static_assert(PARSER_SHORT_ARGUMENTS_MAX == 9, "a short count is any one digit");
     return length > SHORT_COUNT_LINE_BYTES && bytes[0] == '*' && bytes[2] == '\r' &&
            digit_value(bytes[1]) <= PARSER_SHORT_ARGUMENTS_MAX;
 }

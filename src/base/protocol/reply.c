@@ -4,6 +4,8 @@
 #include "base/headroom.h"
 #include "base/memory.h"
 
+#include <stdckdint.h>
+
 #define REPLY_BLOCKS_CAPACITY_MIN 4
 #define VERBATIM_EXTENSION_BYTES 3
 /* A reply leaves this fraction of the size of its blocks available, up to a maximum. */
@@ -34,7 +36,7 @@ void reply_clear(struct reply *reply) {
 
 bool reply_has_memory_for(const struct reply *reply, size_t bytes) {
     size_t total;
-    return !__builtin_add_overflow(reply_own_bytes(reply), bytes, &total) &&
+    return !ckd_add(&total, reply_own_bytes(reply), bytes) &&
            (reply->memory_max == 0 || total <= reply->memory_max) && headroom_fits(total);
 }
 

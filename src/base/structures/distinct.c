@@ -3,7 +3,6 @@
 #include "base/compare.h"
 #include "base/memory.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 
 #define CAPACITY_MIN 1024

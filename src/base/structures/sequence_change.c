@@ -407,8 +407,8 @@ bool sequence_append(struct sequence *sequence, struct sequence_context *context
 /* ---- removing ---- */
 
 /* Subtrees that go at once: of each level, those of two nodes at most. */
-_Static_assert(2 * SEQUENCE_CHILDREN_MAX * SEQUENCE_LEVELS_MAX <= UINT16_MAX / 2,
-               "the root that takes them counts them in 16 bits, and doubles its room");
+static_assert(2 * SEQUENCE_CHILDREN_MAX * SEQUENCE_LEVELS_MAX <= UINT16_MAX / 2,
+              "the root that takes them counts them in 16 bits, and doubles its room");
 
 /* A node of which nothing stays. Leaves are freed at once: there are few beside those that go with
  * their parents. */

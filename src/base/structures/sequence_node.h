@@ -33,7 +33,7 @@ struct sequence_node {
 #define SEQUENCE_LAST_UNKNOWN UINT16_MAX
 
 #define SEQUENCE_INNER_HEAD_BYTES ((size_t)16) /* children are aligned */
-_Static_assert(sizeof(struct sequence_node) == 12, "a leaf of 500 bytes fits a class of 512");
+static_assert(sizeof(struct sequence_node) == 12, "a leaf of 500 bytes fits a class of 512");
 
 static inline struct sequence_child *node_children(const struct sequence_node *node) {
     return (struct sequence_child *)(uintptr_t)((const char *)node + SEQUENCE_INNER_HEAD_BYTES);

@@ -13,9 +13,9 @@
 #define GROUP_SEGMENTS (UINT32_C(1) << TABLE_GROUP_BITS)
 #define CHILD_CELLS_MIN 2
 
-_Static_assert(sizeof(struct table_bucket) == CACHE_LINE_BYTES, "a bucket is a cache line");
-_Static_assert(TABLE_SHORT_BUCKET_BYTES == 16, "table_matches() reads this much");
-_Static_assert(sizeof(struct table) == 16, "slot headers are small");
+static_assert(sizeof(struct table_bucket) == CACHE_LINE_BYTES, "a bucket is a cache line");
+static_assert(TABLE_SHORT_BUCKET_BYTES == 16, "table_matches() reads this much");
+static_assert(sizeof(struct table) == 16, "slot headers are small");
 
 struct group {
     void *segments[GROUP_SEGMENTS];

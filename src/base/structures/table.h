@@ -41,7 +41,6 @@
 #include "base/heap.h"
 #include "base/random.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -154,7 +153,7 @@ static inline unsigned table_matches(const struct table_bucket *bucket, uint8_t 
     /* Most files include this header, and <emmintrin.h> would slow down their compilation. */
     char tags __attribute__((vector_size(16)));
     memcpy(&tags, bucket, sizeof(tags)); /* Even a short bucket has this size. */
-    unsigned matches = (unsigned)__builtin_ia32_pmovmskb128((__typeof__(tags))(tags == (char)tag));
+    unsigned matches = (unsigned)__builtin_ia32_pmovmskb128((typeof(tags))(tags == (char)tag));
 #else
     unsigned matches = 0;
     for (unsigned i = 0; i < TABLE_BUCKET_CELLS; i++) {

@@ -4,7 +4,7 @@
 #include "base/bytes.h"
 #include "base/numbers.h"
 
-_Static_assert(ZIPLIST_NUMBER_TEXT_MAX <= NUMBER_TEXT_BYTES_MAX, "a text holds any number");
+static_assert(ZIPLIST_NUMBER_TEXT_MAX <= NUMBER_TEXT_BYTES_MAX, "a text holds any number");
 
 #define LAST_PLACE 4
 #define COUNT_PLACE 8

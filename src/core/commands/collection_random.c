@@ -3,6 +3,8 @@
 #include "base/memory.h"
 #include "core/store/value.h"
 
+#include <stdckdint.h>
+
 /* Fewer than a part of a large collection are drawn; more are chosen in one walk. */
 #define DRAWN_PARTS 4
 /* The size of a reply is predicted from at least this many bytes and draws. */
@@ -136,7 +138,7 @@ static bool has_memory_for(const struct call *call, uint64_t count, size_t eleme
     const struct reply *reply = call->reply;
     const size_t maxmemory = (size_t)call->environment->options->maxmemory;
     size_t bytes;
-    if (__builtin_mul_overflow(count, element_bytes, &bytes)) {
+    if (ckd_mul(&bytes, count, element_bytes)) {
         bytes = SIZE_MAX;
     }
     bytes = reply->bytes_max != 0 && reply->bytes_max < bytes ? reply->bytes_max : bytes;

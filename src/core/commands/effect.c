@@ -559,9 +559,9 @@ static const struct effect_kind_row kind_rows[] = {
                              .parts = EFFECT_PART_FIELD | EFFECT_PART_VALUE | EFFECT_PART_NUMBER,
                              .write_commands = log_export_index_change},
 };
-_Static_assert(sizeof(kind_rows) / sizeof(kind_rows[0]) == EFFECT_KINDS, "every kind has a row");
-_Static_assert(EFFECT_KINDS <= UINT8_MAX + 1, "a kind fits its byte in the log");
-_Static_assert(FEATURES_KNOWN <= UINT8_MAX, "a level fits the rows");
+static_assert(sizeof(kind_rows) / sizeof(kind_rows[0]) == EFFECT_KINDS, "every kind has a row");
+static_assert(EFFECT_KINDS <= UINT8_MAX + 1, "a kind fits its byte in the log");
+static_assert(FEATURES_KNOWN <= UINT8_MAX, "a level fits the rows");
 
 enum effect_kind effect_kind_loading(enum value_type type) {
     ASSERT(type != VALUE_STRING);

@@ -11,11 +11,11 @@
 
 #define HEAD_BYTES 5
 
-_Static_assert(EFFECT_OVERHEAD_BYTES_MAX >= HEAD_BYTES + 5 + 8 + 4 * VARINT_BYTES_MAX,
-               "a whole entry finds the room that effect_write() reserves");
+static_assert(EFFECT_OVERHEAD_BYTES_MAX >= HEAD_BYTES + 5 + 8 + 4 * VARINT_BYTES_MAX,
+              "a whole entry finds the room that effect_write() reserves");
 
 #define EVENT_FITS(number, word, name, class)                                                      \
-    _Static_assert((number) <= UINT8_MAX, "an event fits its byte");
+    static_assert((number) <= UINT8_MAX, "an event fits its byte");
 EVENT_ROWS(EVENT_FITS)
 #undef EVENT_FITS
 

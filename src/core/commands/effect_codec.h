@@ -135,8 +135,8 @@ struct effect_kind_row {
     void (*write_text)(const struct effect_record *record, struct buffer *text);
 };
 
-_Static_assert(VALUE_TYPES <= 8 * sizeof(((struct effect_kind_row *)NULL)->types),
-               "each type has a bit");
+static_assert(VALUE_TYPES <= 8 * sizeof(((struct effect_kind_row *)NULL)->types),
+              "each type has a bit");
 
 /* The kind of effect whose row has this loads_type. */
 enum effect_kind effect_kind_loading(enum value_type type);

@@ -4,7 +4,6 @@
 #ifndef TARN_COMMANDS_EVENT_H
 #define TARN_COMMANDS_EVENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Classes, by the letters of notify-keyspace-events. The values are Redis' own, since scripts know

@@ -18,7 +18,6 @@
 
 #include "base/span.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum handed_on {

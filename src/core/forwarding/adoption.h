@@ -18,7 +18,6 @@
 #ifndef TARN_FORWARDING_ADOPTION_H
 #define TARN_FORWARDING_ADOPTION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The time between two announcements, and before a failed fetch is repeated. */

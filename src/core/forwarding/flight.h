@@ -21,7 +21,6 @@
 
 #include "base/assertion.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FLIGHT_REFUSAL_TYPE '?'

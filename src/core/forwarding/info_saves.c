@@ -3,6 +3,8 @@
 #include "base/numbers.h"
 #include "core/forwarding/info_sums.h"
 
+#include <stdckdint.h>
+
 enum rule {
     RULE_BUSY,     /* 1 if any primary has 1 */
     RULE_STATUS,   /* "err", stored as 1, if any node has it */
@@ -39,7 +41,7 @@ static const struct {
     {"aof_rewrites_consecutive_failures", RULE_FAILURES},
 };
 
-_Static_assert(sizeof(fields) / sizeof(fields[0]) == INFO_SAVES_FIELDS, "one value for each field");
+static_assert(sizeof(fields) / sizeof(fields[0]) == INFO_SAVES_FIELDS, "one value for each field");
 
 /* Returns the index of a field, or INFO_SAVES_FIELDS if it is not merged. */
 static size_t find_field(struct span name) {
@@ -57,7 +59,7 @@ static void merge_value(struct info_saves *saves, size_t index, int64_t value) {
     if (!saves->is_known[index]) {
         *merged = value;
     } else if (rule == RULE_TOTAL) {
-        *merged = __builtin_add_overflow(*merged, value, merged) ? INT64_MAX : *merged;
+        *merged = ckd_add(merged, *merged, value) ? INT64_MAX : *merged;
     } else if (rule == RULE_EARLIEST ? value < *merged : value > *merged) {
         *merged = value;
     }

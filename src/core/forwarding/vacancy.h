@@ -17,7 +17,6 @@
 #ifndef TARN_FORWARDING_VACANCY_H
 #define TARN_FORWARDING_VACANCY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define VACANCY_REVOKE_MS 250

@@ -9,7 +9,6 @@
 #ifndef TARN_OPLOG_HISTORY_H
 #define TARN_OPLOG_HISTORY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define HISTORY_ID_BYTES 20

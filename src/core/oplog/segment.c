@@ -12,7 +12,7 @@
 #define FRAME_CHECKSUM_AT (OPLOG_FRAME_HEADER_BYTES - 8)
 #define SEGMENT_CHECKSUM_AT (OPLOG_SEGMENT_HEADER_BYTES - 8)
 
-_Static_assert(sizeof(MAGIC) == 8, "the magic has eight bytes, the zero included");
+static_assert(sizeof(MAGIC) == 8, "the magic has eight bytes, the zero included");
 
 void segment_header_write(unsigned char bytes[OPLOG_SEGMENT_HEADER_BYTES],
                           const struct segment_header *header) {

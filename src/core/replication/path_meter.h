@@ -7,7 +7,6 @@
 #ifndef TARN_REPLICATION_PATH_METER_H
 #define TARN_REPLICATION_PATH_METER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* All zero: a new link. */

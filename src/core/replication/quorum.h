@@ -33,7 +33,6 @@
 #include "core/replication/standby_progress.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Links to replicas at one time; more are to be refused. */

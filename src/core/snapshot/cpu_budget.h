@@ -20,7 +20,6 @@
 #ifndef TARN_SNAPSHOT_CPU_BUDGET_H
 #define TARN_SNAPSHOT_CPU_BUDGET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CPU_BUDGET_CORE 1000 /* the share of one whole core */

@@ -22,7 +22,7 @@ struct rdb_writer {
 };
 
 static void begin_file(struct rdb_writer *writer) {
-    _Static_assert(RDB_VERSION_7_0 >= 10 && RDB_VERSION_7_0 <= 99, "two digits follow 00");
+    static_assert(RDB_VERSION_7_0 >= 10 && RDB_VERSION_7_0 <= 99, "two digits follow 00");
     buffer_format(&writer->piece, "%s00%d", RDB_MAGIC, RDB_VERSION_7_0);
     ASSERT(writer->piece.length == RDB_HEADER_BYTES);
 }

@@ -6,10 +6,10 @@
 #define CHECKSUM_AT 120
 #define CHUNK_CHECKED_BYTES 24
 
-_Static_assert(SNAPSHOT_HEADER_BYTES == CHECKSUM_AT + 8, "the checksum ends the header");
-_Static_assert(SNAPSHOT_END_BYTES == CHECKSUM_AT + 8, "the checksum ends the end");
-_Static_assert(SNAPSHOT_CHUNK_HEADER_BYTES == CHUNK_CHECKED_BYTES + 8, "likewise a chunk's header");
-_Static_assert(SNAPSHOT_CHUNK_ROW_BYTES == 8 + SNAPSHOT_CHUNK_HEADER_BYTES, "a row is a header");
+static_assert(SNAPSHOT_HEADER_BYTES == CHECKSUM_AT + 8, "the checksum ends the header");
+static_assert(SNAPSHOT_END_BYTES == CHECKSUM_AT + 8, "the checksum ends the end");
+static_assert(SNAPSHOT_CHUNK_HEADER_BYTES == CHUNK_CHECKED_BYTES + 8, "likewise a chunk's header");
+static_assert(SNAPSHOT_CHUNK_ROW_BYTES == 8 + SNAPSHOT_CHUNK_HEADER_BYTES, "a row is a header");
 
 static const char header_magic[8] = {'T', 'A', 'R', 'N', 'S', 'N', 'A', 'P'};
 static const char end_magic[8] = {'T', 'A', 'R', 'N', 'S', 'E', 'N', 'D'};

@@ -299,7 +299,7 @@ static bool slot_is_sound(const struct snapshot_reader *reader, const struct sna
     return true;
 }
 
-_Static_assert(sizeof(struct snapshot_slot) <= SNAPSHOT_SLOT_ROW_BYTES, "rows are parsed in place");
+static_assert(sizeof(struct snapshot_slot) <= SNAPSHOT_SLOT_ROW_BYTES, "rows are parsed in place");
 
 /* Parses and checks the slot rows. reader->slots may begin in the same memory, before `place`. */
 static enum snapshot_read_status read_slot_rows(struct snapshot_reader *reader, const char *place,

@@ -25,7 +25,7 @@
 /* The chunks of this many slots are looked up in one pass over all chunks. */
 #define GROUP_SLOTS 1024
 
-_Static_assert(SLOTS % GROUP_SLOTS == 0, "all groups are complete");
+static_assert(SLOTS % GROUP_SLOTS == 0, "all groups are complete");
 
 /* What is known of a slot. */
 struct slot_note {

@@ -10,7 +10,6 @@
 #ifndef TARN_STORE_CAPACITY_H
 #define TARN_STORE_CAPACITY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A node's behavior at maxmemory. The values are sent on the cluster bus, and must not change. */

@@ -11,7 +11,6 @@
 #define TARN_STORE_CHANGE_JOURNAL_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct change_journal {

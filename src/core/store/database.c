@@ -6,7 +6,7 @@
 
 #define NO_SLOT_EXPIRY ((struct slot_expiry){.earliest_ms = STORE_NO_EARLIEST})
 
-_Static_assert(2 * SLOTS - 1 < DATABASE_NO_INDEX, "hash_mask and the references have 16 bits");
+static_assert(2 * SLOTS - 1 < DATABASE_NO_INDEX, "hash_mask and the references have 16 bits");
 
 /* ---- layout ---- */
 

@@ -12,7 +12,6 @@
 
 #include "base/buffer.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define STORE_DATABASES_MAX 65536

@@ -104,11 +104,11 @@ enum {
 #define ENTRY_NEAR_BYTES 5
 #define ENTRY_NEAR_LAST_MS (ENTRY_NEAR_FIRST_MS + (INT64_C(1) << 8 * ENTRY_NEAR_BYTES) - 1)
 
-_Static_assert(ENTRY_KINDS_DIRECT == ENTRY_KIND_MASK + 1, "direct kinds fit the first byte");
-_Static_assert(ENTRY_EXPIRING_LARGE < ENTRY_KINDS_DIRECT, "the named kinds are direct");
-_Static_assert(ENTRY_KINDS - ENTRY_KINDS_DIRECT <= UINT8_MAX + 1, "escaped kinds fit their byte");
-_Static_assert(ENTRY_ESCAPE_BITS > ENTRY_BLOCK, "only strings are raw, and none is escaped");
-_Static_assert(ENTRY_ESCAPE_BITS % 2 == 0, "an escaped entry has a value length");
+static_assert(ENTRY_KINDS_DIRECT == ENTRY_KIND_MASK + 1, "direct kinds fit the first byte");
+static_assert(ENTRY_EXPIRING_LARGE < ENTRY_KINDS_DIRECT, "the named kinds are direct");
+static_assert(ENTRY_KINDS - ENTRY_KINDS_DIRECT <= UINT8_MAX + 1, "escaped kinds fit their byte");
+static_assert(ENTRY_ESCAPE_BITS > ENTRY_BLOCK, "only strings are raw, and none is escaped");
+static_assert(ENTRY_ESCAPE_BITS % 2 == 0, "an escaped entry has a value length");
 
 struct entry {
     uint8_t head[4];
@@ -367,8 +367,8 @@ struct cold_locator {
     uint32_t offset;
     uint32_t length;
 };
-_Static_assert(sizeof(struct cold_locator) == 12, "a locator has no padding");
-_Static_assert(ENTRY_KINDS <= COLD_LOCATOR_KIND_MAX, "all kinds fit a locator");
+static_assert(sizeof(struct cold_locator) == 12, "a locator has no padding");
+static_assert(ENTRY_KINDS <= COLD_LOCATOR_KIND_MAX, "all kinds fit a locator");
 
 #define COMPRESSED_DICTIONARY_BITS 5
 #define COMPRESSED_LENGTH_BITS 18
@@ -383,7 +383,7 @@ struct compressed_head {
     uint32_t dictionary : COMPRESSED_DICTIONARY_BITS;
     uint32_t last_offset : COMPRESSED_LENGTH_BITS; /* the original length, less 1 */
 };
-_Static_assert(sizeof(struct compressed_head) == 4, "a head has no padding");
+static_assert(sizeof(struct compressed_head) == 4, "a head has no padding");
 
 #define COMPRESSED_PLAIN_BYTES_MAX ((1U << 21) - 1)
 

@@ -10,7 +10,6 @@
 #ifndef TARN_STORE_KEY_SAMPLE_H
 #define TARN_STORE_KEY_SAMPLE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define KEY_SAMPLE_RECORDS_MAX 4096

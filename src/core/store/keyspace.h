@@ -9,7 +9,7 @@
 #include "core/store/store.h"
 
 #define KEYSPACE_STORES_MAX 64
-_Static_assert(KEYSPACE_STORES_MAX <= UINT8_MAX + 1, "owners are bytes");
+static_assert(KEYSPACE_STORES_MAX <= UINT8_MAX + 1, "owners are bytes");
 
 struct keyspace {
     struct store *stores[KEYSPACE_STORES_MAX];

@@ -22,7 +22,6 @@
 #include "core/store/slot.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 struct pins {
     atomic_uint count;                    /* transactions that hold slots, and records that pin */

@@ -5,8 +5,6 @@
 #include "base/bytes.h"
 #include "core/store/slot.h"
 
-#include <stdbool.h>
-
 #define SLOT_SET_BYTES (SLOTS / 8)
 
 /* Slot s is bit s % 8 of byte s / 8: also as it travels. */

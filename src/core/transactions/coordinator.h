@@ -22,7 +22,6 @@
 #ifndef TARN_TRANSACTIONS_COORDINATOR_H
 #define TARN_TRANSACTIONS_COORDINATOR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum coordinator_way {

@@ -14,8 +14,8 @@
 #define COUNT_AT (DATABASE_AT + sizeof(uint32_t))
 #define SLOTS_AT (COUNT_AT + sizeof(uint16_t))
 
-_Static_assert(SLOT_AT + sizeof(uint16_t) == PROMISE_ID_BYTES, "the fields fill an id");
-_Static_assert(PROMISE_NAME_BYTES <= RECORD_NAME_BYTES_MAX, "a record can have the name");
+static_assert(SLOT_AT + sizeof(uint16_t) == PROMISE_ID_BYTES, "the fields fill an id");
+static_assert(PROMISE_NAME_BYTES <= RECORD_NAME_BYTES_MAX, "a record can have the name");
 
 void promise_id_write(const struct promise_id *id, char bytes[PROMISE_ID_BYTES]) {
     memcpy(bytes, id->shard, PROMISE_SHARD_BYTES);

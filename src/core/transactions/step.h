@@ -13,8 +13,8 @@
 #define STEP_PIN_BYTES (PROMISE_ID_BYTES + sizeof(uint16_t))
 #define STEP_ENTRY_BYTES (PROMISE_NAME_BYTES + sizeof(uint16_t) + sizeof(uint64_t))
 
-_Static_assert(STEP_TENURE_BYTES < PROMISE_ID_BYTES,
-               "earlier versions ignore the tenure in ASK because it is shorter than an id");
+static_assert(STEP_TENURE_BYTES < PROMISE_ID_BYTES,
+              "earlier versions ignore the tenure in ASK because it is shorter than an id");
 
 /* A step travels as this one byte. */
 enum step {

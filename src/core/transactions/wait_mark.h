@@ -10,7 +10,6 @@
 
 #include "base/units.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define WAIT_MARK_RENEWAL_BITS 16

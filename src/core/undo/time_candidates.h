@@ -21,7 +21,6 @@
 #ifndef TARN_PAST_TIME_CANDIDATES_H
 #define TARN_PAST_TIME_CANDIDATES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -12,8 +12,6 @@
 #ifndef TARN_CLUSTER_CLUSTER_CLAIMS_H
 #define TARN_CLUSTER_CLUSTER_CLAIMS_H
 
-#include <stdbool.h>
-
 struct cluster_seat;
 
 struct cluster_claims {

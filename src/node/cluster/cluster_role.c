@@ -355,7 +355,7 @@ static size_t read_followers(struct cluster_role *role, const struct map *map,
             continue;
         }
         struct member_follower *follower = &role->followers[found++];
-        _Static_assert(sizeof(figures->node_id) == RAFT_ID_BYTES, "names of nodes are alike");
+        static_assert(sizeof(figures->node_id) == RAFT_ID_BYTES, "names of nodes are alike");
         memcpy(follower->id.bytes, figures->node_id, RAFT_ID_BYTES);
         follower->position = figures->written;
         follower->synced = figures->synced;

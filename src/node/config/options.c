@@ -16,7 +16,7 @@
 #define SAVE_WORDS 2                             /* seconds, changes */
 #define GROUP_RECORD_BYTES ((size_t)1024 * 1024) /* with the names of all members */
 
-_Static_assert(sizeof(struct save_points) <= OPTION_CUSTOM_BYTES_MAX, "fits a place");
+static_assert(sizeof(struct save_points) <= OPTION_CUSTOM_BYTES_MAX, "fits a place");
 
 /* In redis-server's order, which its errors show. */
 

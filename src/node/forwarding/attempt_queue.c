@@ -15,7 +15,7 @@
 /* A paused command checks its timeout and its client at this interval. */
 #define RECHECK_MS 250
 
-_Static_assert(RECHECK_MS < DELAY_GRACE_MS, "a queued command restarts its timeout before expiry");
+static_assert(RECHECK_MS < DELAY_GRACE_MS, "a queued command restarts its timeout before expiry");
 
 struct attempt_queue {
     struct list places;  /* of struct attempt_place; the first ones are in progress */

@@ -3,7 +3,7 @@
 #include "base/memory.h"
 #include "node/forwarding/forward_link.h"
 
-_Static_assert(FORWARD_TALLY_TROUBLE_BYTES == FORWARD_LINK_TROUBLE_BYTES, "no trouble is cut");
+static_assert(FORWARD_TALLY_TROUBLE_BYTES == FORWARD_LINK_TROUBLE_BYTES, "no trouble is cut");
 
 /* Adds each figure of `more` to the sum. */
 static void add_traffic(struct forward_traffic *sum, const struct forward_traffic *more) {

@@ -15,7 +15,7 @@
 #define CLIENT_MEMORY_DIVISOR 32
 #define OUTPUT_LIMIT_DIVISOR 4
 
-_Static_assert(REQUESTS_MAX <= WINDOW_REQUESTS_MIN, "an ordinary list needs no reply budget");
+static_assert(REQUESTS_MAX <= WINDOW_REQUESTS_MIN, "an ordinary list needs no reply budget");
 
 /* Returns `bytes`, or a fraction of `limit` if that is less. A limit of 0 means no limit. */
 static size_t within(size_t bytes, uint64_t limit, uint32_t divisor) {

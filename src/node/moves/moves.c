@@ -11,7 +11,7 @@
 
 #include <time.h>
 
-_Static_assert(REPLICATOR_PERIOD_MS <= MOVE_TICK_MS, "the steps get their ticks");
+static_assert(REPLICATOR_PERIOD_MS <= MOVE_TICK_MS, "the steps get their ticks");
 
 bool moves_need_snapshots(const struct moves *moves) {
     return saving_files_rely_on_snapshots(atomic_load(&moves->replicator->server->saving)) ||

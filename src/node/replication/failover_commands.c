@@ -5,6 +5,7 @@
 #include "node/replication/failover.h"
 #include "node/snapshot/replication.h"
 
+#include <stdckdint.h>
 #include <string.h>
 
 struct failover_words {
@@ -86,7 +87,7 @@ static const char *refusal(struct server *server, const struct failover_words *w
     return find_target(words, links, count);
 }
 
-_Static_assert(FAILOVER_HOST_BYTES >= NETWORK_HOST_BYTES, "a plan has room for a link's address");
+static_assert(FAILOVER_HOST_BYTES >= NETWORK_HOST_BYTES, "a plan has room for a link's address");
 
 static void begin(struct server *server, const struct failover_words *words) {
     struct failover_plan plan = {.port = (uint16_t)words->port, .is_forced = words->is_forced};
@@ -98,7 +99,7 @@ static void begin(struct server *server, const struct failover_words *words) {
         log_notice("FAILOVER requested.");
     }
     if (words->timeout_ms > 0 &&
-        __builtin_add_overflow(clock_monotonic_us() / 1000, words->timeout_ms, &plan.until_ms)) {
+        ckd_add(&plan.until_ms, clock_monotonic_us() / 1000, words->timeout_ms)) {
         plan.until_ms = INT64_MAX;
     }
     failover_begin(server, &plan);

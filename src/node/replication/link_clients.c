@@ -5,7 +5,7 @@
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
 
-_Static_assert(CLIENT_LINKS_MAX >= REPLICATION_LINKS_MAX + 1, "all of them have room");
+static_assert(CLIENT_LINKS_MAX >= REPLICATION_LINKS_MAX + 1, "all of them have room");
 
 static bool read_primary(struct replica *replica, struct client_link *link) {
     mutex_lock(&replica->mutex);

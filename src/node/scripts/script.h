@@ -15,7 +15,6 @@
 #include "node/scripts/sha_table.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SCRIPTS_EVALUATED_MAX 500

@@ -13,7 +13,6 @@
 
 #include "base/io/disk.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* This part of the available room stays free. */

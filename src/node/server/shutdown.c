@@ -210,7 +210,7 @@ bool shutdown_abort(struct server *server) {
 
 /* Exits without saving, as redis-server does. The next startup recovers as after a crash. The
  * watchdog takes over if a hung disk blocks the removal of the pid file. */
-__attribute__((noreturn)) static void end_at_once(const struct server *server, int exit_code) {
+[[noreturn]] static void end_at_once(const struct server *server, int exit_code) {
     shutdown_watchdog_note_done(server->watchdog, exit_code);
     shutdown_watchdog_arm(server->watchdog, true);
     if (server->pid_file != NULL) {

@@ -23,7 +23,7 @@
 uint64_t shutdown_request(struct server *server, int flags);
 /* SHUTDOWN NOSAVE while a script runs without end: the process ends at once. What is on disk stands
  * as after any crash, and has nothing of the script. */
-void shutdown_at_once(struct server *server) __attribute__((noreturn));
+[[noreturn]] void shutdown_at_once(struct server *server);
 /* Any thread. */
 bool shutdown_is_refused(const struct server *server, uint64_t number);
 

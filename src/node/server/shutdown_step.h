@@ -19,7 +19,6 @@
 #ifndef TARN_SERVER_SHUTDOWN_STEP_H
 #define TARN_SERVER_SHUTDOWN_STEP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum shutdown_action {

@@ -68,7 +68,7 @@ static void report_stall(const struct shutdown_watchdog *watchdog, const char *c
 }
 
 /* Ends the process without touching the data directory. */
-__attribute__((noreturn)) static void force_exit(const struct shutdown_watchdog *watchdog) {
+[[noreturn]] static void force_exit(const struct shutdown_watchdog *watchdog) {
     if (watchdog->server == NULL) {
         logger_thread_exit(watchdog->exit_code);
     }

@@ -8,7 +8,6 @@
 #ifndef TARN_SERVER_START_STEP_H
 #define TARN_SERVER_START_STEP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct start_found {

@@ -11,7 +11,6 @@
 #ifndef TARN_SAVING_CLAIM_STEP_H
 #define TARN_SAVING_CLAIM_STEP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* The indexes of the two sets that are always considered. Those of other servers follow. */

@@ -23,7 +23,7 @@ struct clock_file {
     struct clock_term term;
     uint64_t hash;
 };
-_Static_assert(sizeof(struct clock_file) == 48, "the file has no padding");
+static_assert(sizeof(struct clock_file) == 48, "the file has no padding");
 
 /* Returns the hash that makes a term valid here and now, or 0 if the boot ID is unknown. */
 static uint64_t hash_of(const struct saving *saving, struct disk_file *file,

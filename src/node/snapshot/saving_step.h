@@ -24,7 +24,6 @@
 #ifndef TARN_SAVING_SAVING_STEP_H
 #define TARN_SAVING_SAVING_STEP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Jobs that wait. More are not asked for: each kind waits once. */

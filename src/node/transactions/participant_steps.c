@@ -14,8 +14,8 @@
 #include "node/worker/session/transactions.h"
 #include "node/worker/store/notes.h"
 
-_Static_assert(MAP_ID_BYTES == PROMISE_SHARD_BYTES, "records name shards by their ids");
-_Static_assert(MAP_ID_BYTES == STEP_GROUP_BYTES, "a tenure names a group by its id");
+static_assert(MAP_ID_BYTES == PROMISE_SHARD_BYTES, "records name shards by their ids");
+static_assert(MAP_ID_BYTES == STEP_GROUP_BYTES, "a tenure names a group by its id");
 
 /* A step that runs. */
 struct stepping {

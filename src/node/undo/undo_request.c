@@ -110,7 +110,7 @@ static const char *parse_event(struct span name, enum event *event) {
 
 /* Returns an error, or NULL. */
 static const char *add_pattern(struct key_choice *choice, struct span pattern) {
-    _Static_assert(KEY_CHOICE_PATTERNS_MAX == 64, "the error below names the limit");
+    static_assert(KEY_CHOICE_PATTERNS_MAX == 64, "the error below names the limit");
     if (choice->patterns_count == KEY_CHOICE_PATTERNS_MAX) {
         return "ERR MATCH can be given at most 64 times";
     }

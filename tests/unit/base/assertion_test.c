@@ -5,7 +5,6 @@
 #include "tests/unit/unit.h"
 
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/wait.h>

@@ -9,7 +9,6 @@
 #include <pthread.h>
 #include <regex.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>

@@ -6,7 +6,6 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
-#include <stdbool.h>
 #include <string.h>
 #include <time.h>
 

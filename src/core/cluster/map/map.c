@@ -16,9 +16,9 @@
 #define LACKS_MEMBER 0x8000
 #define RUN_STEP 64 /* slots that are compared at once */
 
-_Static_assert(MAP_ID_BYTES == ID_INDEX_ID_BYTES && MAP_NODES_MAX <= ID_INDEX_IDS_MAX,
-               "an id index holds the nodes of a map");
-_Static_assert(MAP_NOBODY == 0xffff, "a slot of nobody is bytes of ones");
+static_assert(MAP_ID_BYTES == ID_INDEX_ID_BYTES && MAP_NODES_MAX <= ID_INDEX_IDS_MAX,
+              "an id index holds the nodes of a map");
+static_assert(MAP_NOBODY == 0xffff, "a slot of nobody is bytes of ones");
 
 struct map *map_new(const unsigned char group[MAP_ID_BYTES]) {
     struct map *map = memory_alloc(sizeof(*map));

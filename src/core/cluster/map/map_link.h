@@ -8,8 +8,6 @@
 #ifndef TARN_MAP_MAP_LINK_H
 #define TARN_MAP_MAP_LINK_H
 
-#include <stdbool.h>
-
 struct map;
 
 /* All false: no rule concerns the link. */

@@ -4,7 +4,6 @@
 #ifndef TARN_RAFT_RAFT_ID_H
 #define TARN_RAFT_RAFT_ID_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #define RAFT_ID_BYTES 20

@@ -14,13 +14,13 @@
 #define FLAG_GRANTED 2
 #define FLAG_ACCEPTED 1
 
-_Static_assert(ENVELOPE_BYTES + APPEND_HEAD_BYTES + RAFT_APPEND_ENTRIES_MAX * ENTRY_HEAD_BYTES +
-                       RAFT_APPEND_BYTES_MAX + RAFT_ENTRY_BYTES_MAX <=
-                   RAFT_MESSAGE_BODY_BYTES_MAX,
-               "an append fits into a body");
-_Static_assert(ENVELOPE_BYTES + PIECE_HEAD_BYTES + RAFT_PIECE_BYTES_MAX <=
-                   RAFT_MESSAGE_BODY_BYTES_MAX,
-               "a piece fits into a body");
+static_assert(ENVELOPE_BYTES + APPEND_HEAD_BYTES + RAFT_APPEND_ENTRIES_MAX * ENTRY_HEAD_BYTES +
+                      RAFT_APPEND_BYTES_MAX + RAFT_ENTRY_BYTES_MAX <=
+                  RAFT_MESSAGE_BODY_BYTES_MAX,
+              "an append fits into a body");
+static_assert(ENVELOPE_BYTES + PIECE_HEAD_BYTES + RAFT_PIECE_BYTES_MAX <=
+                  RAFT_MESSAGE_BODY_BYTES_MAX,
+              "a piece fits into a body");
 
 /* ---- writing ---- */
 

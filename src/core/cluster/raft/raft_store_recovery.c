@@ -8,7 +8,7 @@
 
 #define SCAN_BYTES ((size_t)16 * 1024)
 
-_Static_assert(SCAN_BYTES % 8 == 0, "records begin at multiples of 8");
+static_assert(SCAN_BYTES % 8 == 0, "records begin at multiples of 8");
 
 struct recovery {
     const struct disk *disk;

@@ -7,6 +7,8 @@
 #include "core/commands/string/string.h"
 #include "core/commands/value_needs.h"
 
+#include <stdckdint.h>
+
 bool bitmap_parse_offset(struct call *call, uint32_t i, unsigned field_bits, uint64_t *offset) {
     struct span text = call->args[i];
     int64_t factor = 1;
@@ -15,8 +17,8 @@ bool bitmap_parse_offset(struct call *call, uint32_t i, unsigned field_bits, uin
         factor = field_bits;
     }
     int64_t number;
-    if (!number_parse(text, &number) || __builtin_mul_overflow(number, factor, &number) ||
-        number < 0 || number / 8 >= call->environment->options->proto_max_bulk_len) {
+    if (!number_parse(text, &number) || ckd_mul(&number, number, factor) || number < 0 ||
+        number / 8 >= call->environment->options->proto_max_bulk_len) {
         reply_error(call->reply, "ERR bit offset is not an integer or out of range");
         return false;
     }

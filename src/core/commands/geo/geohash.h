@@ -8,7 +8,6 @@
 #ifndef TARN_COMMANDS_GEOHASH_H
 #define TARN_COMMANDS_GEOHASH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GEO_LONGITUDE_MAX 180.0

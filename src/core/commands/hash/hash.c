@@ -3,6 +3,7 @@
 #include "core/commands/arguments.h"
 
 #include <math.h>
+#include <stdckdint.h>
 
 bool hash_read(struct call *call, struct entry **entry) {
     bool is_wrong;
@@ -236,7 +237,7 @@ static void hincrby(struct call *call) {
         reply_error(call->reply, "ERR hash value is not an integer");
         return;
     }
-    if (__builtin_add_overflow(number, increment, &number)) {
+    if (ckd_add(&number, number, increment)) {
         reply_error(call->reply, "ERR increment or decrement would overflow");
         return;
     }

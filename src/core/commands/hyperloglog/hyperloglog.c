@@ -292,7 +292,7 @@ static void count_one(struct call *call) {
 
 /* The registers of several keys, raised to the highest rank that any of them has. */
 struct merge {
-    _Alignas(REGISTERS_RANKS_ALIGNMENT) uint8_t ranks[REGISTERS_COUNT];
+    alignas(REGISTERS_RANKS_ALIGNMENT) uint8_t ranks[REGISTERS_COUNT];
     bool has_dense;
 };
 

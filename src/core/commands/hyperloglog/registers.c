@@ -206,7 +206,7 @@ bool registers_count_ranks(struct span string, struct rank_counts *ranks) {
     if (!registers_is_dense(string)) {
         return count_sparse(string, ranks);
     }
-    _Alignas(REGISTERS_RANKS_ALIGNMENT) uint8_t unpacked[REGISTERS_COUNT] = {0};
+    alignas(REGISTERS_RANKS_ALIGNMENT) uint8_t unpacked[REGISTERS_COUNT] = {0};
     kernels()->merge(unpacked, string.bytes + REGISTERS_HEADER_BYTES);
     kernels()->count(ranks, unpacked);
     return true;

@@ -8,8 +8,8 @@
 #include "core/commands/effect_codec.h"
 #include "core/store/json/json_edit.h"
 
-_Static_assert(EFFECT_JSON_REMOVE - EFFECT_JSON_PUT == JSON_EDIT_REMOVE,
-               "effects are in the order of edits");
+static_assert(EFFECT_JSON_REMOVE - EFFECT_JSON_PUT == JSON_EDIT_REMOVE,
+              "effects are in the order of edits");
 
 static inline struct effect json_effect_of(const struct json_edit *edit) {
     return (struct effect){.kind = (enum effect_kind)(EFFECT_JSON_PUT + (int)edit->kind),

@@ -14,7 +14,7 @@ struct json_list {
     void *items;
     size_t count;
     size_t capacity_bytes;
-    _Alignas(max_align_t) char own[JSON_LIST_OWN_BYTES];
+    alignas(max_align_t) char own[JSON_LIST_OWN_BYTES];
 };
 
 static inline void json_list_init(struct json_list *list) {

@@ -4,6 +4,7 @@
 #include "core/store/json/json_number.h"
 
 #include <math.h>
+#include <stdckdint.h>
 
 /* ---- numbers ---- */
 
@@ -22,8 +23,8 @@ static bool integer_power(json_integer base, json_integer exponent, json_integer
         return false;
     }
     for (*result = 1; exponent > 0; exponent /= 2) {
-        if ((exponent % 2 == 1 && __builtin_mul_overflow(*result, base, result)) ||
-            (exponent > 1 && __builtin_mul_overflow(base, base, &base))) {
+        if ((exponent % 2 == 1 && ckd_mul(result, *result, base)) ||
+            (exponent > 1 && ckd_mul(&base, base, base))) {
             return false;
         }
     }
@@ -41,8 +42,7 @@ static bool apply_operation(const struct calculation *calculation, struct json_n
         return true;
     case MULTIPLY:
         number->real *= operand->real;
-        return !number->is_integer ||
-               !__builtin_mul_overflow(number->integer, operand->integer, &number->integer);
+        return !number->is_integer || !ckd_mul(&number->integer, number->integer, operand->integer);
     default:
         number->real = pow(number->real, operand->real);
         return !number->is_integer ||

@@ -3,6 +3,8 @@
 #include "core/commands/keyspace/keys.h"
 #include "core/commands/value_needs.h"
 
+#include <stdckdint.h>
+
 /* ---- EXPIRE and its kin ---- */
 
 enum expire_condition {
@@ -77,8 +79,7 @@ static bool parse_moment(struct call *call, int64_t base_ms, int64_t unit_ms, in
     if (!call_integer(call, 2, &time, NULL)) {
         return false;
     }
-    if (__builtin_mul_overflow(time, unit_ms, &time) ||
-        __builtin_add_overflow(time, base_ms, expiry_ms)) {
+    if (ckd_mul(&time, time, unit_ms) || ckd_add(expiry_ms, time, base_ms)) {
         reply_error_format(call->reply, "ERR invalid expire time in '%s' command",
                            call->command->name);
         return false;

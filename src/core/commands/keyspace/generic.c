@@ -13,7 +13,7 @@
 
 /* ---- deleting and asking ---- */
 
-_Static_assert(NOTE_ELEMENTS_MIN < COLD_LOCATOR_ELEMENTS_MAX, "a locator counts far enough");
+static_assert(NOTE_ELEMENTS_MIN < COLD_LOCATOR_ELEMENTS_MAX, "a locator counts far enough");
 
 /* Whether the key is a collection whose deletion leaves a note in the log. */
 static bool is_large_collection(struct place *place) {

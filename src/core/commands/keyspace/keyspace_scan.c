@@ -8,6 +8,7 @@
 #include "core/store/hidden_slots.h"
 
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 
 /* ---- options ---- */
@@ -122,7 +123,7 @@ static void enter_slot(struct walk *walk, const struct store *store, uint32_t da
 
 uint64_t scan_buckets_max(uint64_t count) {
     uint64_t buckets;
-    if (__builtin_mul_overflow(count, (uint64_t)SCAN_BUCKETS_PER_COUNT, &buckets)) {
+    if (ckd_mul(&buckets, count, (uint64_t)SCAN_BUCKETS_PER_COUNT)) {
         return UINT64_MAX;
     }
     return buckets < SCAN_BUCKETS_MIN ? SCAN_BUCKETS_MIN : buckets;
@@ -218,8 +219,8 @@ static uint64_t reverse_place(uint64_t place) {
 
 /* ---- SCAN ---- */
 
-_Static_assert(1 << SCAN_SLOT_BITS == SLOTS, "a cursor holds any slot");
-_Static_assert(SCAN_SLOT_BITS + TABLE_SCAN_BITS < 64, "a cursor holds any place");
+static_assert(1 << SCAN_SLOT_BITS == SLOTS, "a cursor holds any slot");
+static_assert(SCAN_SLOT_BITS + TABLE_SCAN_BITS < 64, "a cursor holds any place");
 
 /* As the C library reads a number: a sign may stand before it, and nothing is 0. */
 bool scan_cursor_parse(struct span text, uint64_t *cursor) {
@@ -233,8 +234,8 @@ bool scan_cursor_parse(struct span text, uint64_t *cursor) {
     uint64_t number = 0;
     for (size_t i = 0; i < text.length; i++) {
         char digit = text.bytes[i];
-        if (digit < '0' || digit > '9' || __builtin_mul_overflow(number, UINT64_C(10), &number) ||
-            __builtin_add_overflow(number, (uint64_t)(digit - '0'), &number)) {
+        if (digit < '0' || digit > '9' || ckd_mul(&number, number, UINT64_C(10)) ||
+            ckd_add(&number, number, (uint64_t)(digit - '0'))) {
             return false;
         }
     }

@@ -4,6 +4,8 @@
 #include "base/headroom.h"
 #include "base/memory.h"
 
+#include <stdckdint.h>
+
 static uint32_t *cell(const struct lcs *lcs, size_t i, size_t j) {
     return &lcs->lengths[i * (lcs->b.length + 1) + j];
 }
@@ -24,8 +26,7 @@ static void fill_row(struct lcs *lcs, size_t i) {
 
 size_t lcs_table_bytes(struct span a, struct span b) {
     size_t size_bytes;
-    bool overflows =
-        __builtin_mul_overflow((a.length + 1) * sizeof(uint32_t), b.length + 1, &size_bytes);
+    bool overflows = ckd_mul(&size_bytes, (a.length + 1) * sizeof(uint32_t), b.length + 1);
     return overflows ? SIZE_MAX : size_bytes;
 }
 

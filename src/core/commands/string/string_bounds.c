@@ -6,6 +6,7 @@
 
 #include <float.h>
 #include <math.h>
+#include <stdckdint.h>
 
 /* Options beside those of enum set_option. */
 enum bound_option {
@@ -150,7 +151,7 @@ static bool read_integers(struct call *call, const struct bounded *bounded,
 /* Adds to the number. False: the sum is out of bounds, and *number is the bound that it crossed. */
 static bool add_integer(const struct integer_step *step, int64_t *number) {
     int64_t sum;
-    bool overflows = __builtin_add_overflow(*number, step->by, &sum);
+    bool overflows = ckd_add(&sum, *number, step->by);
     if (overflows ? step->by > 0 : sum > step->upper) {
         *number = step->upper;
         return false;
@@ -187,7 +188,7 @@ static void increase_integer(struct call *call, const struct bounded *bounded, i
         return;
     }
     int64_t applied;
-    if (__builtin_sub_overflow(number, old, &applied)) {
+    if (ckd_sub(&applied, number, old)) {
         reply_error(call->reply, "ERR applied increment would overflow");
         return;
     }

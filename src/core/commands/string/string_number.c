@@ -3,6 +3,7 @@
 #include "core/commands/arguments.h"
 
 #include <math.h>
+#include <stdckdint.h>
 
 static void increase(struct call *call, int64_t by) {
     struct place place;
@@ -14,7 +15,7 @@ static void increase(struct call *call, int64_t by) {
         reply_error(call->reply, "ERR value is not an integer or out of range");
         return;
     }
-    if (__builtin_add_overflow(number, by, &number)) {
+    if (ckd_add(&number, number, by)) {
         reply_error(call->reply, "ERR increment or decrement would overflow");
         return;
     }

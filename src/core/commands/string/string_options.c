@@ -4,6 +4,8 @@
 #include "base/numbers.h"
 #include "core/commands/command.h"
 
+#include <stdckdint.h>
+
 static const struct {
     const char *word;
     unsigned option;
@@ -94,10 +96,10 @@ bool set_options_expiry(struct call *call, const struct set_options *options, in
     }
     bool is_valid = time > 0;
     if ((options->given & (SET_EX | SET_EXAT)) != 0) {
-        is_valid = is_valid && !__builtin_mul_overflow(time, (int64_t)1000, &time);
+        is_valid = is_valid && !ckd_mul(&time, time, (int64_t)1000);
     }
     if ((options->given & (SET_EX | SET_PX)) != 0) {
-        is_valid = is_valid && !__builtin_add_overflow(time, call->now_ms, &time);
+        is_valid = is_valid && !ckd_add(&time, time, call->now_ms);
     }
     if (!is_valid) {
         reply_error_format(call->reply, "ERR invalid expire time in '%s' command",

@@ -6,6 +6,8 @@
 #include "core/commands/value_needs.h"
 #include "core/store/image/cut.h"
 
+#include <stdckdint.h>
+
 /* ---- reading ---- */
 
 static void reply_part(struct call *call, const struct entry *entry, struct range range) {
@@ -86,7 +88,7 @@ void string_reply_no_memory(struct call *call) {
  * Else the reply says why. */
 static bool may_grow(struct call *call, const struct place *place, size_t offset, size_t bytes) {
     size_t total;
-    if (__builtin_add_overflow(offset, bytes, &total) ||
+    if (ckd_add(&total, offset, bytes) ||
         total > (size_t)call->environment->options->proto_max_bulk_len) {
         reply_error(call->reply, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
         return false;

@@ -9,7 +9,7 @@ struct query_block {
     struct query_block *older;
     size_t used_bytes;
     size_t size_bytes;
-    _Alignas(double) char bytes[];
+    alignas(double) char bytes[];
 };
 
 void query_builder_init(struct query_builder *builder) {

@@ -8,8 +8,8 @@
 /* Adding and subtracting this rounds a small double to the nearest integer. */
 #define ROUNDER 0x1.8p52
 
-_Static_assert((uint64_t)INDEX_DIMENSIONS_MAX *INT8_MAX *INT8_MAX <= INT32_MAX,
-               "the squares of a code fit, and a query is no coarser than a code");
+static_assert((uint64_t)INDEX_DIMENSIONS_MAX * INT8_MAX * INT8_MAX <= INT32_MAX,
+              "the squares of a code fit, and a query is no coarser than a code");
 
 /* A vector that has been rounded to integers. The other members are as in a code. */
 struct rounding {

@@ -8,7 +8,7 @@
 #include <arm_neon.h>
 #endif
 
-_Static_assert(KERNEL_PLANES == 4, "the kernels name each plane");
+static_assert(KERNEL_PLANES == 4, "the kernels name each plane");
 
 /* ---- portable ---- */
 

@@ -70,7 +70,7 @@ static float *rotate(const struct vector_format *format, const float *vector, do
     }
     /* Each round multiplies the length by the square root of `bits`. */
     const double factor = 1 / (*length * (double)bits * sqrt((double)bits));
-    _Static_assert(ROTATION_ROUNDS == 3, "the factor is for three rounds");
+    static_assert(ROTATION_ROUNDS == 3, "the factor is for three rounds");
     for (size_t i = 0; i < format->dimensions; i++) {
         rotated[i] = (float)(vector[i] * factor);
     }

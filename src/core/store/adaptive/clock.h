@@ -3,7 +3,6 @@
 #define TARN_STORE_ADAPTIVE_CLOCK_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Stores advance the clock in fractions of a tick, so that many stores do not make it jump. */

@@ -4,7 +4,6 @@
 #ifndef TARN_STORE_WASTE_BUDGET_H
 #define TARN_STORE_WASTE_BUDGET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A store that compresses has chosen memory over CPU time, and its sizes change all the time. Its

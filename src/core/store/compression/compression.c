@@ -15,7 +15,7 @@
 #define PROBE_DISTINCT_MIN 49
 #define RANDOM_SKIPS_MAX 255
 
-_Static_assert(DICTIONARIES_MAX == 1U << COMPRESSED_DICTIONARY_BITS, "a head names any dictionary");
+static_assert(DICTIONARIES_MAX == 1U << COMPRESSED_DICTIONARY_BITS, "a head names any dictionary");
 
 void compression_attach(struct store *store) {
     ASSERT(store->compression == NULL);

@@ -62,7 +62,7 @@ struct thorough_encoder {
 };
 /* The encoder is mapped, so that it does not count toward the limit that it helps to keep. */
 #define ENCODER_BYTES ((size_t)1024 * 1024)
-_Static_assert(sizeof(struct thorough_encoder) <= ENCODER_BYTES, "the encoder fits its mapping");
+static_assert(sizeof(struct thorough_encoder) <= ENCODER_BYTES, "the encoder fits its mapping");
 
 /* ---- references ---- */
 

@@ -43,7 +43,7 @@ struct timed_value stamp_read(struct span stamped) {
     if (stamped.length != 0 && bytes[0] == NO_STAMP) {
         timed.value = span_of(stamped.bytes + 1, stamped.length - 1);
     } else if (stamped.length >= STAMP_BYTES_MAX) {
-        _Static_assert(STAMP_BYTES_MAX == sizeof(uint32_t) + sizeof(uint16_t), "two loads");
+        static_assert(STAMP_BYTES_MAX == sizeof(uint32_t) + sizeof(uint16_t), "two loads");
         timed.expiry_ms = (int64_t)__builtin_bswap32(bytes_load_u32(bytes)) << 16 |
                           __builtin_bswap16(bytes_load_u16(bytes + sizeof(uint32_t)));
         timed.value = span_of(stamped.bytes + STAMP_BYTES_MAX, stamped.length - STAMP_BYTES_MAX);
@@ -94,7 +94,7 @@ struct moment {
 /* Reads whole words, because a copy of six bytes would stall the load that follows it. */
 static struct moment moment_read(struct span element) {
     const unsigned unused_bits = 8 * (sizeof(uint64_t) - MOMENT_BYTES);
-    _Static_assert(MOMENT_BYTES == ADDRESS_BYTES, "both parts leave the same bits unused");
+    static_assert(MOMENT_BYTES == ADDRESS_BYTES, "both parts leave the same bits unused");
     return (struct moment){
         .expiry_ms = (int64_t)(bytes_load_u64(element.bytes) << unused_bits >> unused_bits),
         .address = bytes_load_u64(element.bytes + ORDER_BYTES - sizeof(uint64_t)) >> unused_bits,

@@ -7,7 +7,7 @@
 #include "core/store/fields.h"
 #include "core/store/hash/shaped_hash.h"
 
-_Static_assert(HASH_SCRATCH_BYTES >= LISTPACK_NUMBER_TEXT_MAX, "a scratch holds any number");
+static_assert(HASH_SCRATCH_BYTES >= LISTPACK_NUMBER_TEXT_MAX, "a scratch holds any number");
 
 /* ---- tables ---- */
 

@@ -9,7 +9,7 @@
 #define SIGHTINGS 1024
 #define ROUND_SIGHTINGS 4096
 
-_Static_assert(SHAPE_NAMES_BYTES_MAX <= UINT16_MAX, "a position has 16 bits");
+static_assert(SHAPE_NAMES_BYTES_MAX <= UINT16_MAX, "a position has 16 bits");
 
 /* A step that has no shape yet. Any other step with the same place replaces it. */
 struct sighting {

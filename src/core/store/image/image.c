@@ -19,7 +19,7 @@
 /* As many bytes as a string may have: proto-max-bulk-len's maximum is far below. */
 #define STRING_BYTES_MAX ((uint64_t)1 << 40)
 
-_Static_assert(VALUE_TYPES <= UINT8_MAX + 1, "a type fits the escape's byte");
+static_assert(VALUE_TYPES <= UINT8_MAX + 1, "a type fits the escape's byte");
 
 /* The bytes with which the record of a transaction begins. */
 static const char transaction_head[1 + ESCAPE_BYTES] = {IMAGE_ESCAPE, IMAGE_TRANSACTION_RECORD, 0};

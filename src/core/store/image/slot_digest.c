@@ -4,7 +4,7 @@
 #include "core/store/image/digest.h"
 #include "core/store/image/digest_keys.h"
 
-_Static_assert(CUT_BYTES_AT_ONCE == DIGEST_PIECE_BYTES, "parts of a string begin where pieces do");
+static_assert(CUT_BYTES_AT_ONCE == DIGEST_PIECE_BYTES, "parts of a string begin where pieces do");
 
 struct slot_digest {
     struct slot_digest_plan plan;

@@ -16,8 +16,7 @@ struct json_node {
     char bytes[];   /* children, or branches */
 };
 
-_Static_assert(sizeof(struct json_node) % _Alignof(struct json_branch) == 0,
-               "branches are aligned");
+static_assert(sizeof(struct json_node) % alignof(struct json_branch) == 0, "branches are aligned");
 
 extern const struct sequence_kind json_names_kind;
 

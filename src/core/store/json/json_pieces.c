@@ -6,8 +6,8 @@
 
 #define NAME_BYTES (1 + sizeof(uint32_t))
 
-_Static_assert((JSON_PACK_BYTES_MAX + 1) * JSON_TEXT_PER_BYTE_MAX <= JSON_PIECE_BYTES,
-               "only trees come in several pieces");
+static_assert((JSON_PACK_BYTES_MAX + 1) * JSON_TEXT_PER_BYTE_MAX <= JSON_PIECE_BYTES,
+              "only trees come in several pieces");
 
 struct piece {
     size_t level;

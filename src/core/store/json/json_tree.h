@@ -42,7 +42,7 @@ struct json_tree {
     struct json_tree *doomed; /* while the tree is freed: the next tree to free */
 };
 
-_Static_assert(offsetof(struct json_tree, kind) == 0, "json_pack_read() reads the kind");
+static_assert(offsetof(struct json_tree, kind) == 0, "json_pack_read() reads the kind");
 
 /* A size, or the difference of two sizes. */
 struct json_size {

@@ -6,7 +6,7 @@
 
 #define VERSION_BYTES sizeof(uint16_t)
 
-_Static_assert(DUMP_FOOTER_BYTES == VERSION_BYTES + sizeof(uint64_t), "a version and a CRC");
+static_assert(DUMP_FOOTER_BYTES == VERSION_BYTES + sizeof(uint64_t), "a version and a CRC");
 
 void dump_footer_write(char footer[DUMP_FOOTER_BYTES], uint16_t version, uint64_t crc) {
     bytes_store_u16(footer, version);

@@ -24,9 +24,9 @@
 /* A compressed string is made behind room for its head: a byte and two lengths. */
 #define COMPRESSED_HEAD_BYTES_MAX (1 + 2 * RDB_LENGTH_BYTES_MAX)
 
-_Static_assert(RDB_STRING_MORE_BYTES_MAX >= RDB_LENGTH_BYTES_MAX &&
-                   RDB_STRING_MORE_BYTES_MAX >= COMPRESSED_HEAD_BYTES_MAX - COMPRESSED_GAIN_MIN,
-               "appending finds its room");
+static_assert(RDB_STRING_MORE_BYTES_MAX >= RDB_LENGTH_BYTES_MAX &&
+                  RDB_STRING_MORE_BYTES_MAX >= COMPRESSED_HEAD_BYTES_MAX - COMPRESSED_GAIN_MIN,
+              "appending finds its room");
 
 /* ---- writing ---- */
 

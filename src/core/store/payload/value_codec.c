@@ -24,6 +24,8 @@
 #include "core/store/stream/stream_codec.h"
 #include "core/store/value.h"
 
+#include <stdckdint.h>
+
 typedef enum value_decode_status decode_body(struct store *store, struct span body,
                                              struct value_content *content);
 
@@ -396,7 +398,7 @@ static enum rdb_status pass_grid(struct span *left, size_t *missing) {
         }
     }
     uint64_t cells;
-    if (__builtin_mul_overflow(numbers[0], numbers[1], &cells) || cells > RDB_LENGTH_MAX) {
+    if (ckd_mul(&cells, numbers[0], numbers[1]) || cells > RDB_LENGTH_MAX) {
         return RDB_DAMAGED;
     }
     const enum rdb_status status = pass(&rest, (size_t)cells * sizeof(uint64_t), missing);

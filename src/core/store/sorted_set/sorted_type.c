@@ -77,7 +77,7 @@ static bool is_element(struct span name, struct span value) {
     return score_is_valid(value);
 }
 
-_Static_assert(SCORE_BYTES_MAX <= ELEMENT_SCRATCH_BYTES, "a score fits the scratch");
+static_assert(SCORE_BYTES_MAX <= ELEMENT_SCRATCH_BYTES, "a score fits the scratch");
 
 /* A pack does not keep the sign of a zero. */
 static struct span compared(struct span name, struct span value,

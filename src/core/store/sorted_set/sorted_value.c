@@ -77,7 +77,7 @@ static int order_of(double score, struct span name, const struct sorted_member *
 static const void *address_of(struct span element) {
     uint32_t low;
     uint16_t high;
-    _Static_assert(sizeof(low) + sizeof(high) == ADDRESS_BYTES, "an address has two parts");
+    static_assert(sizeof(low) + sizeof(high) == ADDRESS_BYTES, "an address has two parts");
     memcpy(&low, element.bytes, sizeof(low));
     memcpy(&high, element.bytes + sizeof(low), sizeof(high));
     return (const void *)((uintptr_t)high << 32 | low); // NOLINT

@@ -23,8 +23,8 @@ enum { ENTRY_NUMBERS_BYTES_MAX = 2 + 2 * 10 + 2 * 6 };
 #define IN_PRODUCERS ((uint64_t)1 << 61)
 #define POSITION_BITS 62
 
-_Static_assert(STREAM_NAMES_MAX < (uint64_t)1 << (POSITION_BITS / 2),
-               "a position names a group and a consumer");
+static_assert(STREAM_NAMES_MAX < (uint64_t)1 << (POSITION_BITS / 2),
+              "a position names a group and a consumer");
 
 /* Returns the width of a position's field for the numbers up to max. The run gets the bits that the
  * group and the consumer leave. */

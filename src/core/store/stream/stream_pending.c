@@ -34,7 +34,7 @@ struct wide {
     uint32_t unused;
 };
 
-_Static_assert(sizeof(struct narrow) == 16 && sizeof(struct wide) == 40, "no holes in records");
+static_assert(sizeof(struct narrow) == 16 && sizeof(struct wide) == 40, "no holes in records");
 
 static uint32_t records_max(const struct run *run) {
     return CONTENT_BYTES / record_bytes[run->form];

@@ -28,7 +28,7 @@ struct run {
     struct stream_id mark; /* for the content: the last id, or the earliest time and rank */
     char bytes[];
 };
-_Static_assert(sizeof(struct run) == 32, "a run of 992 bytes fits a class of 1024");
+static_assert(sizeof(struct run) == 32, "a run of 992 bytes fits a class of 1024");
 
 #define RUN_COUNT_MAX UINT16_MAX
 

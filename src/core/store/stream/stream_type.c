@@ -16,7 +16,7 @@
 /* The type and the numbers that the payload of any stream has. */
 #define NUMBERS_BYTES_MAX (16 * RDB_LENGTH_BYTES_MAX)
 
-_Static_assert(STREAM_NAMES_MAX <= (uint64_t)1 << (62 - PIECE_BITS), "a position names a group");
+static_assert(STREAM_NAMES_MAX <= (uint64_t)1 << (62 - PIECE_BITS), "a position names a group");
 
 struct walk {
     element_visit *visit;

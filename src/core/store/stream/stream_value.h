@@ -27,7 +27,7 @@ struct stream_value {
 
 /* Returns whether the entry is a stream whose value is in memory. */
 static inline bool entry_is_stream(const struct entry *entry) {
-    _Static_assert(ENTRY_STREAM_LARGE < ENTRY_KINDS_DIRECT, "the kind is not escaped");
+    static_assert(ENTRY_STREAM_LARGE < ENTRY_KINDS_DIRECT, "the kind is not escaped");
     return entry_kind_bits(entry) == ENTRY_STREAM_LARGE;
 }
 

@@ -81,7 +81,7 @@ struct census {
     struct key_group groups[GROUPS_MAX + PATTERN_TRAFFIC_ROWS];
     struct key_group *order[GROUPS_MAX + PATTERN_TRAFFIC_ROWS];
 };
-_Static_assert(sizeof(struct census) <= MAPPED_BYTES, "a census fits its mapping");
+static_assert(sizeof(struct census) <= MAPPED_BYTES, "a census fits its mapping");
 
 struct census *census_new(const struct census_plan *plan) {
     struct census *census = memory_map(MAPPED_BYTES);

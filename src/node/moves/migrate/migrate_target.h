@@ -13,7 +13,6 @@
 #include "base/list.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* As in Redis. */

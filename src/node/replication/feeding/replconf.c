@@ -71,7 +71,7 @@ static void take_nonce(struct session *session) {
         return;
     }
     struct replica_words *words = words_of(session);
-    _Static_assert(sizeof(words->nonce) == HANDSHAKE_NONCE_BYTES, "a nonce with its zero");
+    static_assert(sizeof(words->nonce) == HANDSHAKE_NONCE_BYTES, "a nonce with its zero");
     memcpy(words->nonce, nonce.bytes, nonce.length);
     handshake_nonce_draw(words->own_nonce);
     reply_status(session->reply, words->own_nonce);

@@ -72,7 +72,7 @@ struct replica_links {
     bool reads_reports;          /* that timer has expired */
 };
 
-_Static_assert(REPLICATION_LINKS_MAX <= 32, "numbers are bits");
+static_assert(REPLICATION_LINKS_MAX <= 32, "numbers are bits");
 
 /* ---- what a feed asks ---- */
 
@@ -461,7 +461,7 @@ static void heard(struct link *link) {
         .has_save_failed = figures.saved.has_failed,
         .heard_ms = figures.heard_ms,
     };
-    _Static_assert(sizeof(member.node_id) == sizeof(figures.node_id), "names of nodes are alike");
+    static_assert(sizeof(member.node_id) == sizeof(figures.node_id), "names of nodes are alike");
     memcpy(member.node_id, figures.node_id, sizeof(member.node_id));
     report(link, &member);
 }

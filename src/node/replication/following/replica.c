@@ -371,7 +371,7 @@ static void part_from_primary(struct replica *replica) {
 static void expect_others(struct server *server, const struct history_origin *fork) {
     struct saving *saving = atomic_load(&server->saving);
     struct replication_absent others = {.position = fork->begin, .since_ms = clock_wall_ms()};
-    _Static_assert(sizeof(others.node_id) == sizeof(fork->parent.id), "names are alike");
+    static_assert(sizeof(others.node_id) == sizeof(fork->parent.id), "names are alike");
     memcpy(others.node_id, fork->parent.id, sizeof(others.node_id));
     replication_absent_add(server->replication, &others);
     replication_set_backlog(server->replication, true);

@@ -12,7 +12,7 @@
 
 /* Reports are mapped, like a census, so that they evict no keys. */
 #define REPORT_MAPPED_BYTES ((size_t)128 * 1024)
-_Static_assert(sizeof(struct memory_report) <= REPORT_MAPPED_BYTES, "a report fits its mapping");
+static_assert(sizeof(struct memory_report) <= REPORT_MAPPED_BYTES, "a report fits its mapping");
 
 struct memory_reports {
     /* These belong to the thread at which the census is. */

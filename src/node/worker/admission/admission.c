@@ -1025,7 +1025,7 @@ step(size_t index, enum admission before, const struct applicant applicant,
 #define STEPS_16(step, first)                                                                      \
     STEPS_4(step, first)                                                                           \
     STEPS_4(step, (first) + 4) STEPS_4(step, (first) + 8) STEPS_4(step, (first) + 12)
-_Static_assert(ROWS <= 64, "climb() must reach every row");
+static_assert(ROWS <= 64, "climb() must reach every row");
 
 /* Runs the checks of the applicant's context in order. For CLIENT and FORWARDED, only the activity
  * bits in `bits` count. The applicant is a copy, so the compiler can treat its context as fixed. */

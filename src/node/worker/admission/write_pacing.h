@@ -20,7 +20,6 @@
 
 #include "core/execute/wait_causes.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PACING_OVERTAKE_BYTES ((uint64_t)64 * 1024 * 1024)

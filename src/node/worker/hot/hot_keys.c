@@ -14,7 +14,7 @@
 #define FREQUENCY_PER_DOUBLING 10
 /* The traffic table is mapped, so only its used pages take memory. */
 #define TRAFFIC_MAPPED_BYTES ((size_t)512 * 1024)
-_Static_assert(sizeof(struct pattern_traffic) <= TRAFFIC_MAPPED_BYTES, "the table fits");
+static_assert(sizeof(struct pattern_traffic) <= TRAFFIC_MAPPED_BYTES, "the table fits");
 
 /* One worker's. */
 struct sampler {

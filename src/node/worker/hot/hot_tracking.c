@@ -13,7 +13,7 @@
 #define ARRAY_FRAME_BYTES 3
 
 struct hot_counts {
-    _Alignas(CACHE_LINE_BYTES) struct hot_sums sums[HOT_METRICS];
+    alignas(CACHE_LINE_BYTES) struct hot_sums sums[HOT_METRICS];
     struct top_keys *keys[HOT_METRICS]; /* NULL: the metric is not tracked */
     int64_t own_us;                     /* that counting has taken */
 };

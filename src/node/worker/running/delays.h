@@ -18,7 +18,6 @@
 
 #include "node/worker/state/connection_parts.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The interval at which delayed requests are checked. */

@@ -10,6 +10,7 @@
 #include "node/worker/request/session.h"
 #include "node/worker/session/tracking_commands.h"
 
+#include <stdckdint.h>
 #include <string.h>
 
 /* ---- CLIENT PAUSE and UNPAUSE ---- */
@@ -42,7 +43,7 @@ static void pause_command(struct session *session) {
         reply_error(session->reply, "ERR timeout is negative");
         return;
     }
-    if (__builtin_add_overflow(now_ms, duration_ms, &until_ms)) {
+    if (ckd_add(&until_ms, now_ms, duration_ms)) {
         reply_error(session->reply, "ERR timeout is out of range");
         return;
     }

@@ -9,7 +9,7 @@
 
 enum { SOURCE, TARGET, KEYS };
 
-_Static_assert(LONG_COPY_STARTS_MAX <= 3, "request.copies has two bits");
+static_assert(LONG_COPY_STARTS_MAX <= 3, "request.copies has two bits");
 
 struct long_copy {
     struct copying copying;

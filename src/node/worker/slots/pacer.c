@@ -24,11 +24,11 @@
 /* Commands that use no key count only from this many per period on, unlike the polls of INFO. */
 #define KEYLESS_COMMANDS_MIN 100
 
-_Static_assert(CONTROL_GROUP_CORE == CPU_BUDGET_CORE, "quotas and budgets have the same unit");
+static_assert(CONTROL_GROUP_CORE == CPU_BUDGET_CORE, "quotas and budgets have the same unit");
 
 /* Only the worker's thread uses its part. */
 struct worker_part {
-    _Alignas(CACHE_LINE_BYTES) struct pacer_account account;
+    alignas(CACHE_LINE_BYTES) struct pacer_account account;
     uint64_t commands;       /* at the last count */
     uint64_t keyed_commands; /* likewise */
 };

@@ -228,7 +228,7 @@ struct connection {
     struct client_pacing pacing;
 
     /* What stays at home. */
-    _Alignas(CACHE_LINE_BYTES) struct list link; /* among its home's connections */
+    alignas(CACHE_LINE_BYTES) struct list link; /* among its home's connections */
     struct list write_link; /* in home's list of those with something to write */
     struct transport transport;
     struct client_watch watch;

@@ -9,8 +9,8 @@
  * of the topology. An answer can then arrive in any queue on the way back to SENDING. */
 #define ON_ANSWER (TO(RUNNABLE) | TO(REMOTE_BLOCKED))
 
-_Static_assert(CONNECTION_STATES <= 32, "a set of states fits into 32 bits");
-_Static_assert(CONNECTION_IDLE == 0, "a zeroed connection is idle");
+static_assert(CONNECTION_STATES <= 32, "a set of states fits into 32 bits");
+static_assert(CONNECTION_IDLE == 0, "a zeroed connection is idle");
 
 /* The legal transitions. In addition, every state can go to DROPPED. */
 static const struct {

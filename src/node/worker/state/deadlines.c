@@ -4,11 +4,13 @@
 #include "base/units.h"
 #include "node/worker/state/worker.h"
 
+#include <stdckdint.h>
+
 int64_t deadline_us_in(int64_t timeout_ms) {
     int64_t timeout_us = 0;
     int64_t due_us = 0;
-    if (timeout_ms == 0 || __builtin_mul_overflow(timeout_ms, US_PER_MS, &timeout_us) ||
-        __builtin_add_overflow(clock_monotonic_us(), timeout_us, &due_us)) {
+    if (timeout_ms == 0 || ckd_mul(&timeout_us, timeout_ms, US_PER_MS) ||
+        ckd_add(&due_us, clock_monotonic_us(), timeout_us)) {
         return DEADLINE_NEVER;
     }
     return due_us;

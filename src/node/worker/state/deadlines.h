@@ -5,7 +5,6 @@
 #ifndef TARN_WORKER_DEADLINES_H
 #define TARN_WORKER_DEADLINES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct worker;

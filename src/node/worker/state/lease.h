@@ -16,7 +16,6 @@
 #ifndef TARN_WORKER_LEASE_H
 #define TARN_WORKER_LEASE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A node that is alone has a lease without end. But other nodes may join while a tick runs, and

@@ -9,7 +9,6 @@
 #include "base/units.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct node;
@@ -32,12 +31,12 @@ struct locks {
     uint64_t borrowed;       /* how often it has locked another worker's store */
     uint64_t busy;           /* how often a store that it needed was locked */
     atomic_uintptr_t thread; /* the worker's, once it runs: locks_is_held() */
-    _Alignas(CACHE_LINE_BYTES) atomic_bool is_asked; /* another worker waits for one of `taken` */
-    atomic_int processor;                            /* on which its tick began */
+    alignas(CACHE_LINE_BYTES) atomic_bool is_asked; /* another worker waits for one of `taken` */
+    atomic_int processor;                           /* on which its tick began */
     atomic_int_least64_t long_since_ms; /* when a command began that may take long; 0: none runs */
 
     /* The lock of the worker's own store, and a field that it guards. */
-    _Alignas(CACHE_LINE_BYTES) atomic_uint state;
+    alignas(CACHE_LINE_BYTES) atomic_uint state;
     uint64_t changed; /* a log position behind the store's last change */
 };
 

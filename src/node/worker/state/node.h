@@ -487,7 +487,7 @@ static inline uint64_t node_store_bit(const struct node *node, uint16_t slot) {
 static inline uint64_t node_all_workers(const struct node *node) {
     return UINT64_MAX >> (KEYSPACE_STORES_MAX - node->worker_count);
 }
-_Static_assert(KEYSPACE_STORES_MAX == 64, "sets of workers are 64 bits");
+static_assert(KEYSPACE_STORES_MAX == 64, "sets of workers are 64 bits");
 
 /* Whether the log has reached its limit. Writes are then refused, or they wait. */
 static inline bool node_log_is_at_max(const struct node *node) {

@@ -19,7 +19,6 @@
 #include "base/units.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The interval at which parked requests are checked for timeouts and disconnects. */
@@ -63,7 +62,7 @@ enum hold {
     HOLDS,
 };
 
-_Static_assert(HOLDS < 64, "a set of causes fits into 64 bits");
+static_assert(HOLDS < 64, "a set of causes fits into 64 bits");
 
 #define HOLD_BIT(hold) (UINT64_C(1) << (hold))
 #define HOLDS_ALL (HOLD_BIT(HOLDS) - 1)
@@ -92,7 +91,7 @@ struct parking {
     uint64_t suspected;           /* a request has run, and the wake-up has not arrived yet */
     uint32_t suspected_checks;    /* firings of the timer since then */
 
-    _Alignas(CACHE_LINE_BYTES) atomic_uint_least64_t armed; /* not woken since the last retry */
+    alignas(CACHE_LINE_BYTES) atomic_uint_least64_t armed; /* not woken since the last retry */
 };
 
 void parking_init(struct parking *parking);

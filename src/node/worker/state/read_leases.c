@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-_Static_assert(MAP_ID_BYTES == MESSAGE_NODE_ID_BYTES, "names of nodes are alike");
+static_assert(MAP_ID_BYTES == MESSAGE_NODE_ID_BYTES, "names of nodes are alike");
 
 struct read_leases *read_leases_new(struct node *node, const struct machine_clock *clock) {
     struct read_leases *leases = memory_alloc_zeroed(sizeof(*leases));

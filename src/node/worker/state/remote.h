@@ -16,7 +16,6 @@
 
 #include "base/protocol/reply.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct command_entry;

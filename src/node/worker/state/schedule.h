@@ -23,7 +23,6 @@
 #ifndef TARN_WORKER_SCHEDULE_H
 #define TARN_WORKER_SCHEDULE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A request costs one microsecond, and so does the transfer of this many bytes. */

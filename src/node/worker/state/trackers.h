@@ -48,7 +48,7 @@ struct tracker {
 /* One worker's part. Other threads touch only the atomic fields. */
 struct tracking_home {
     struct tracked_wait *wait; /* of the blocked command that the worker is running, or NULL */
-    _Alignas(CACHE_LINE_BYTES) struct list closed; /* trackers to be freed, by closed_link */
+    alignas(CACHE_LINE_BYTES) struct list closed; /* trackers to be freed, by closed_link */
     struct list broadcasters;    /* trackers with BCAST whose receivers are at home here */
     struct buffer changes;       /* keys that they are still to be told of: broadcast.c */
     atomic_bool has_changed_all; /* they are to drop everything */

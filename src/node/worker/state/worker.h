@@ -90,7 +90,7 @@ struct worker {
     struct locks locks;
 
     /* Read by all workers, and seldom written. */
-    _Alignas(CACHE_LINE_BYTES) struct node *node;
+    alignas(CACHE_LINE_BYTES) struct node *node;
     struct store *private_store;
     uint32_t index;
     struct loop *loop;
@@ -99,11 +99,11 @@ struct worker {
     /* Written by other workers, too. */
     struct worker_usage usage;
     struct worker_removal removal;
-    _Alignas(CACHE_LINE_BYTES) atomic_bool has_chores; /* worker_ask_chores() */
+    alignas(CACHE_LINE_BYTES) atomic_bool has_chores; /* worker_ask_chores() */
     atomic_uint keys_reads; /* unfinished KEYS of its own connections: long_reads.h */
 
     /* The running request. */
-    _Alignas(CACHE_LINE_BYTES) struct executor executor;
+    alignas(CACHE_LINE_BYTES) struct executor executor;
     struct random random;
     struct connection *running; /* of this worker, while its requests run here */
     enum hold hold_cause;       /* of the request that was last told to wait */

@@ -11,9 +11,9 @@
 #define HZ_MIN 1
 #define HZ_MAX 500
 
-_Static_assert(sizeof(struct latency_percentiles) <= OPTION_CUSTOM_BYTES_MAX, "fits a place");
-_Static_assert(sizeof(struct client_output_limit) * CLIENT_CLASS_COUNT <= OPTION_CUSTOM_BYTES_MAX,
-               "fits a place");
+static_assert(sizeof(struct latency_percentiles) <= OPTION_CUSTOM_BYTES_MAX, "fits a place");
+static_assert(sizeof(struct client_output_limit) * CLIENT_CLASS_COUNT <= OPTION_CUSTOM_BYTES_MAX,
+              "fits a place");
 
 static const struct option_word scope_words[] = {
     {"node", SCOPE_NODE}, {"cluster", SCOPE_CLUSTER}, {NULL, 0}};

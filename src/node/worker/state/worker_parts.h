@@ -104,10 +104,10 @@ struct worker_queues {
  * batch_memory. */
 struct worker_usage {
     /* Written by the worker that has locked the store. */
-    _Alignas(CACHE_LINE_BYTES) atomic_uint_least64_t heap_bytes;
+    alignas(CACHE_LINE_BYTES) atomic_uint_least64_t heap_bytes;
     atomic_uint_least64_t heap_held_bytes;
-    _Alignas(CACHE_LINE_BYTES) atomic_uint_least64_t batch_bytes; /* the capacity of the batch */
-    atomic_int_least64_t thread_bytes;                            /* memory_thread_bytes() */
+    alignas(CACHE_LINE_BYTES) atomic_uint_least64_t batch_bytes; /* the capacity of the batch */
+    atomic_int_least64_t thread_bytes;                           /* memory_thread_bytes() */
     atomic_bool has_undeclared_transit;
     struct memory_thread thread; /* valid once the thread runs */
 };
@@ -201,10 +201,9 @@ struct worker_traffic {
 /* Eviction and expiry. Owner: removal. */
 struct worker_removal {
     /* Written by the worker that has locked the store. */
-    _Alignas(CACHE_LINE_BYTES)
-        atomic_uint_least64_t eviction_best;   /* core/store/eviction_offer.h */
-    atomic_bool is_asked_for_room;             /* by another worker, which is short of memory */
-    _Alignas(CACHE_LINE_BYTES) bool evicts_on; /* the next tick must evict more */
+    alignas(CACHE_LINE_BYTES) atomic_uint_least64_t eviction_best; /* core/store/eviction_offer.h */
+    atomic_bool is_asked_for_room;            /* by another worker, which is short of memory */
+    alignas(CACHE_LINE_BYTES) bool evicts_on; /* the next tick must evict more */
     uint64_t memory_ceiling; /* while evictions continue, commands may use no more */
     struct loop_timer timer; /* for the next step of expiry */
 };

@@ -8,7 +8,6 @@
 #define TARN_WORKER_WRITE_TOKEN_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct worker;

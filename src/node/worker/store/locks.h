@@ -34,7 +34,6 @@
 #include "node/worker/state/worker.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct worker;

@@ -4,7 +4,6 @@
 #ifndef TARN_WORKER_HOUSEKEEPING_H
 #define TARN_WORKER_HOUSEKEEPING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct worker;

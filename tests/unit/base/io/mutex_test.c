@@ -160,7 +160,7 @@ END_TEST
 
 #else
 
-_Static_assert(sizeof(struct mutex) == sizeof(pthread_mutex_t), "only test builds keep the rank");
+static_assert(sizeof(struct mutex) == sizeof(pthread_mutex_t), "only test builds keep the rank");
 
 #endif
 

@@ -137,7 +137,7 @@ END_TEST
 
 START_TEST(digests_and_comparisons_know_strings_in_blocks) {
     enum { LENGTH = 100000 };
-    _Static_assert(LENGTH >= BLOCK_BYTES_MIN, "it is stored as a block");
+    static_assert(LENGTH >= BLOCK_BYTES_MIN, "it is stored as a block");
     struct call_harness harness;
     call_harness_open(&harness, families, 1);
     char *bytes = memory_alloc(LENGTH);

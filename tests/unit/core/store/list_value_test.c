@@ -41,7 +41,7 @@ static uint64_t below(struct model *model, uint64_t bound) {
 /* Most are short: numbers, and texts. Some need two bytes for their length, blocks, or no pack. */
 static struct block *value_new(unsigned i) {
     static const size_t lengths[] = {0, 100, 223, 224, 300, 450, 504, 505, 1000, 9000, 20000};
-    _Static_assert(UNIT_COUNT(lengths) == LONG_VALUES, "they come first");
+    static_assert(UNIT_COUNT(lengths) == LONG_VALUES, "they come first");
     size_t length = i < LONG_VALUES ? lengths[i] : 0;
     struct block *block = block_try_new(length + 32);
     block->length = length;

@@ -253,7 +253,7 @@ END_TEST
 /* Records of slot 0 and database 0 follow. */
 #define IN_SLOT_0 "\1\0\0"
 #define PACK_OF_K "\1k\4abcd"
-_Static_assert(VALUE_ROLL == 036, "the type's byte in the records below");
+static_assert(VALUE_ROLL == 036, "the type's byte in the records below");
 
 START_TEST(escaped_records_have_these_bytes) {
     const struct span wanted = SPAN_LITERAL("\0\5\36\1k\4\0\0\0\0"

@@ -51,7 +51,7 @@
 #define BUS_CODE_BYTES 16
 #define BUS_FRAME_BYTES (5 + BUS_CODE_BYTES) /* without its body */
 #define BUS_BODY_BYTES_MAX ((size_t)1024 * 1024)
-_Static_assert(BUS_BODY_BYTES_MAX >= MEMBER_MESSAGE_BYTES_MAX, "a message is one frame");
+static_assert(BUS_BODY_BYTES_MAX >= MEMBER_MESSAGE_BYTES_MAX, "a message is one frame");
 
 /* Permanent. */
 enum bus_kind {

@@ -1,7 +1,5 @@
 #include "core/cluster/member/bus/duplicate.h"
 
-#include <stdbool.h>
-
 /* The length of one rival's turn, in multiples of drain_ms. */
 #define TURN_DRAINS 3
 

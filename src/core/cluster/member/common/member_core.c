@@ -30,7 +30,7 @@ void member_answer(struct member *member, struct member_wish *wish, const char *
 
 /* ---- the table of nodes ---- */
 
-_Static_assert(MEMBER_PEERS_MAX <= ID_INDEX_IDS_MAX, "an id index holds all peers");
+static_assert(MEMBER_PEERS_MAX <= ID_INDEX_IDS_MAX, "an id index holds all peers");
 
 void member_nodes_index(struct member *member) {
     memset(&member->node_index, 0, sizeof(member->node_index));

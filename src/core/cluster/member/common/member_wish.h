@@ -2,7 +2,6 @@
 #ifndef TARN_MEMBER_MEMBER_WISH_H
 #define TARN_MEMBER_MEMBER_WISH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct member;

@@ -101,7 +101,7 @@ bool member_entry_read(struct span bytes, struct member_entry *entry) {
     case MEMBER_ENTRY_ADOPT_KNOWN:
         take_known(&fields, entry);
         entry->kind = MEMBER_ENTRY_ADOPT;
-        /* fallthrough */
+        [[fallthrough]];
     case MEMBER_ENTRY_ADOPT:
         entry->group = fields_take_id(&fields);
         entry->merge = fields_take_u64(&fields);

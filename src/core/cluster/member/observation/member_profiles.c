@@ -16,9 +16,9 @@
  * profile is also repeated after so many heartbeats. */
 #define REPEAT_BEATS 100
 
-_Static_assert((PROFILE_USERS_MAX + PROFILE_DIGESTS + 1) * sizeof(uint64_t) <=
-                   RAFT_MESSAGE_BODY_BYTES_MAX,
-               "a profile is one message");
+static_assert((PROFILE_USERS_MAX + PROFILE_DIGESTS + 1) * sizeof(uint64_t) <=
+                  RAFT_MESSAGE_BODY_BYTES_MAX,
+              "a profile is one message");
 
 /* Makes PROFILE the node's profile, and takes it over. Returns true if that is a change. */
 static bool keep(struct member *member, struct member_node *node, struct profile *profile) {

@@ -7,7 +7,6 @@
 #ifndef TARN_MEMBER_STOP_H
 #define TARN_MEMBER_STOP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct member;

@@ -35,9 +35,9 @@
 #define NODE_TIMEOUT_MS_MIN 200
 #define NODE_TIMEOUT_MS_MAX 60000
 
-_Static_assert(NODE_TIMEOUT_MS_MAX <= UINT16_MAX, "a timeout fits into a hello");
-_Static_assert(MEMBER_ERROR_BYTES == MEMBER_ERROR_MAX + 1, "an error has one longest text");
-_Static_assert(MEMBER_MESSAGE_BYTES_MAX <= MEMBER_RELAYED_BYTES_MAX, "each message can be relayed");
+static_assert(NODE_TIMEOUT_MS_MAX <= UINT16_MAX, "a timeout fits into a hello");
+static_assert(MEMBER_ERROR_BYTES == MEMBER_ERROR_MAX + 1, "an error has one longest text");
+static_assert(MEMBER_MESSAGE_BYTES_MAX <= MEMBER_RELAYED_BYTES_MAX, "each message can be relayed");
 
 struct member_timing member_timing_of(uint64_t node_timeout_ms) {
     uint64_t timeout_ms = node_timeout_ms == 0 ? MEMBER_NODE_TIMEOUT_MS : node_timeout_ms;

@@ -19,7 +19,7 @@
 /* The largest size of a report without its list of moves. */
 #define REPORT_HEAD_BYTES (32 + BALANCE_SENTENCE_BYTES)
 
-_Static_assert(sizeof(BALANCER_AWAITS_DECISION) <= BALANCE_SENTENCE_BYTES, "it is one sentence");
+static_assert(sizeof(BALANCER_AWAITS_DECISION) <= BALANCE_SENTENCE_BYTES, "it is one sentence");
 
 struct balancer {
     struct balance_settings settings;

@@ -13,7 +13,7 @@
 /* A report counts for so many periods, and for the time in which a node fails. */
 #define REPORT_PERIODS 2
 
-_Static_assert(BALANCE_FIGURES_BYTES_MAX <= RAFT_MESSAGE_BODY_BYTES_MAX, "figures are one message");
+static_assert(BALANCE_FIGURES_BYTES_MAX <= RAFT_MESSAGE_BODY_BYTES_MAX, "figures are one message");
 
 /* ---- each node ---- */
 

@@ -12,10 +12,10 @@
 /* A node that still delays logins asks this many members in each poll. Later it asks one. */
 #define STARTUP_ASKS 8
 
-_Static_assert(OVERRIDES_BYTES_MAX + (PROFILE_USERS_MAX + PROFILE_DIGESTS) * sizeof(uint64_t) +
-                       sizeof(struct fork_notes) + 128 <=
-                   MEMBER_MESSAGE_BYTES_MAX,
-               "a briefing and its headers fit into a message");
+static_assert(OVERRIDES_BYTES_MAX + (PROFILE_USERS_MAX + PROFILE_DIGESTS) * sizeof(uint64_t) +
+                      sizeof(struct fork_notes) + 128 <=
+                  MEMBER_MESSAGE_BYTES_MAX,
+              "a briefing and its headers fit into a message");
 
 /* Returns the notes of the last briefing, or empty notes. */
 static struct fork_notes briefed_notes(const struct member *member) {

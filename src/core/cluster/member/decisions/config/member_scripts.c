@@ -5,8 +5,8 @@
 #include "core/cluster/member/common/member_core.h"
 #include "core/store/features.h"
 
-_Static_assert(sizeof(struct unsafe_scripts) <= RAFT_MESSAGE_BODY_BYTES_MAX,
-               "a table is one message");
+static_assert(sizeof(struct unsafe_scripts) <= RAFT_MESSAGE_BODY_BYTES_MAX,
+              "a table is one message");
 
 /* Returns the period in which this node keeps entries. */
 static struct unsafe_window window_of(const struct member *member) {
