@@ -178,6 +178,7 @@ def applications_through_growth(program: str) -> None:
                              capture_output=True, check=False)
     if missing.returncode or missing.stdout:
         raise Skipped("packages are missing: run deps/install clients applications")
+    npm_modules()  # Without Node.js, skip the test before any server starts.
     with ExitStack() as stack:
         site = Site(stack, program)
         site.add_shard()

@@ -404,8 +404,8 @@ def cluster_clients(program):
             print("skipped: ioredis and node-redis on a cluster: %s" % skipped, flush=True)
             return
         for script in ("check_ioredis_cluster.js", "check_node_redis_cluster.js"):
-            slots_move_while(cluster, ["node", os.path.join(TOP, "npm", script), port] + list(TAGS),
-                             env)
+            for protocol in ("2", "3"):
+                slots_move_while(cluster, ["node", os.path.join(TOP, "npm", script), port, protocol, *TAGS], env)
 
 
 # --- clients, while nodes fail --------------------------------------------------------------------------

@@ -48,7 +48,7 @@ class Library:
     def __init__(self, name: str, program: Sequence[str], env: Optional[dict[str, str]] = None) -> None:
         self.name = name
         # pylint: disable=consider-using-with
-        # node-redis prints each broken connection.
+        # A library's stderr is shown only if its process exits.
         self._complaints = tempfile.TemporaryFile("w+")
         self._start = lambda: subprocess.Popen(program, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                                stderr=self._complaints, text=True)

@@ -17,6 +17,7 @@ from .server import Server, StartError
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 TOOL_SECONDS_MAX = 300
 NPM_SECONDS_MAX = 120
+NODE_VERSION_MIN = 26  # The same as "engines" in npm/package.json.
 
 
 class SmokeError(Exception):
@@ -170,10 +171,21 @@ def redis_py(port):
     tool_run(["/usr/bin/python3", "-B", os.path.join(TOP, "compat", "check_redis_py.py"), str(port)])
 
 
+def require_node():
+    """Raises Skipped unless the PATH has npm and a Node.js that is new enough."""
+    needed = f"Node.js {NODE_VERSION_MIN} or later is required"
+    if not shutil.which("node"):
+        raise Skipped(f"{needed}, but node is not in the PATH")
+    version = tool_run(["node", "--version"]).strip().removeprefix("v")
+    if int(version.split(".")[0]) < NODE_VERSION_MIN:
+        raise Skipped(f"{needed}, but the node in the PATH is version {version}")
+    if not shutil.which("npm"):
+        raise Skipped(f"{needed} with npm, but npm is not in the PATH")
+
+
 def npm_modules():
     """The folder of the installed node modules; installs them once per lock file, outside the tree."""
-    if not shutil.which("npm") or not shutil.which("node"):
-        raise Skipped("there is no npm here")
+    require_node()
     with open(os.path.join(TOP, "npm", "package-lock.json"), "rb") as lock:
         name = hashlib.sha256(lock.read()).hexdigest()[:16]
     base = os.environ.get("XDG_CACHE_HOME") or os.path.join(os.path.expanduser("~"), ".cache")
@@ -208,9 +220,14 @@ def node_run(script, *args):
     tool_run(["node", os.path.join(TOP, "npm", script)] + [str(a) for a in args], env=env)
 
 
-def ioredis(port):
-    """ioredis"""
-    node_run("check_ioredis.js", port)
+def ioredis_2(port):
+    """ioredis in RESP2"""
+    node_run("check_ioredis.js", port, 2)
+
+
+def ioredis_3(port):
+    """ioredis in RESP3"""
+    node_run("check_ioredis.js", port, 3)
 
 
 def node_redis_2(port):
@@ -309,7 +326,7 @@ def config_rewrite(program):
 
 CONFIG_SMOKES = (debian_config, config_rewrite)
 SMOKES = (redis_cli_commands, redis_cli_scan, redis_cli_pipe, redis_cli_stat, redis_benchmark, redis_py,
-          ioredis, node_redis_2, node_redis_3)
+          ioredis_2, ioredis_3, node_redis_2, node_redis_3)
 # Programs take longer: they are tried with several workers alone.
 PROGRAM_SMOKES = (node_scripts, python_queues)
 

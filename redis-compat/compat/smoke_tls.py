@@ -65,8 +65,8 @@ def tls_node_clients(program: str) -> None:
     """ioredis and node-redis with TLS"""
     modules = npm_modules()
     with _started(program) as (port, folder):
-        for script, *words in (("check_ioredis.js",), ("check_node_redis.js", "3")):
-            tool_run(["node", os.path.join(TOP, "npm", script), port, *words],
+        for script, protocol in (("check_ioredis.js", "2"), ("check_node_redis.js", "3")):
+            tool_run(["node", os.path.join(TOP, "npm", script), port, protocol],
                      env=dict(_environment(program, folder), NODE_PATH=modules))
 
 

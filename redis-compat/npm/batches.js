@@ -17,12 +17,7 @@ const libraries = {
   },
   async 'node-redis'() {
     const { createCluster } = require('redis');
-    // node-redis 5.8 ignores all errors of CLIENT SETINFO. If it connects to a node that is just being killed,
-    // it takes the broken connection for ready, and uses it for ever.
-    const client = createCluster({
-      rootNodes: ports.map((port) => ({ url: `redis://127.0.0.1:${port}` })),
-      defaults: { disableClientInfo: true },
-    });
+    const client = createCluster({ rootNodes: ports.map((port) => ({ url: `redis://127.0.0.1:${port}` })) });
     client.on('error', () => {});
     const connected = client.connect();
     connected.catch(() => {}); // The commands tell of it.

@@ -1,12 +1,14 @@
 // A reader of compat/caches.py with ioredis, which has no cache of its own. As its users do, this
 // keeps a Map, and has invalidations sent to a subscriber. It uses BCAST, and listens on every node.
+// Only RESP2 delivers invalidations as messages of a channel. ioredis ignores the pushes of RESP3.
 'use strict';
 
 const Redis = require('ioredis');
 const { serve } = require('./cache_reader');
 
 async function connect(port, values, opened) {
-  const [reader, subscriber] = [0, 1].map(() => new Redis({ port, host: '127.0.0.1', retryStrategy: null }));
+  const options = { port, host: '127.0.0.1', protocol: 2, retryStrategy: null };
+  const [reader, subscriber] = [0, 1].map(() => new Redis(options));
   for (const client of [reader, subscriber]) {
     client.on('error', () => {});
     opened.push(client);

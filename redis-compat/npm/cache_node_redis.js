@@ -4,8 +4,6 @@
 const { createClient, createCluster } = require('redis');
 const { serve } = require('./cache_reader');
 
-console.error = () => {}; // where the cluster client reports each connection that breaks
-
 serve(async (ports) => {
   const isCluster = ports.length > 1;
   const options = { RESP: 3, clientSideCache: {} };

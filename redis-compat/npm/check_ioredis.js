@@ -1,4 +1,4 @@
-// Uses ioredis against the server on the port in argv[2]; ends with 0 when all is as Redis does it.
+// Uses ioredis against the server on the port in argv[2], in the protocol in argv[3].
 'use strict';
 
 const assert = require('node:assert');
@@ -6,9 +6,10 @@ const Redis = require('ioredis');
 const tls = require('./tls');
 
 const port = Number(process.argv[2]);
+const protocol = Number(process.argv[3]);
 
 function connect(options) {
-  return new Redis(Object.assign({ port, host: '127.0.0.1', tls, db: 9, maxRetriesPerRequest: 1 }, options));
+  return new Redis({ port, host: '127.0.0.1', protocol, tls, db: 9, maxRetriesPerRequest: 1, ...options });
 }
 
 async function keys(client) {
@@ -86,6 +87,8 @@ async function main() {
   const client = connect({ connectionName: 'check' });
   await client.flushdb();
   assert.strictEqual(await client.client('GETNAME'), 'check');
+  // ioredis silently falls back to RESP2 if the server refuses HELLO 3.
+  assert.match(await client.client('INFO'), new RegExp(` resp=${protocol}\\b`));
   for (const part of [keys, scans, transactions, messages, users]) {
     await part(client);
   }

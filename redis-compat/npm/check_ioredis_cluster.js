@@ -1,16 +1,18 @@
-// Uses ioredis' cluster client, on the cluster of the node on the port in argv[2], with keys in the
-// slots of the tags behind it, which move meanwhile; ends with 0 when nothing was lost or refused.
+// Uses ioredis' cluster client, on the cluster of the node on the port in argv[2], in the protocol in
+// argv[3]. The other arguments are hash tags, whose slots migrate meanwhile. Exits with 0 if nothing was
+// lost or refused.
 'use strict';
 
 const assert = require('node:assert');
 const { Cluster } = require('ioredis');
 
 const port = Number(process.argv[2]);
-const tags = process.argv.slice(3);
+const protocol = Number(process.argv[3]);
+const tags = process.argv.slice(4);
 const MILLISECONDS = 1000;
 
 async function main() {
-  const client = new Cluster([{ host: '127.0.0.1', port }]);
+  const client = new Cluster([{ host: '127.0.0.1', port }], { redisOptions: { protocol } });
   const until = Date.now() + MILLISECONDS;
   let rounds = 0;
   for (const tag of tags) {

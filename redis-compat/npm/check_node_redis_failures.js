@@ -6,10 +6,7 @@ const { createCluster } = require('redis');
 const { run } = require('./failures');
 
 async function main() {
-  const client = createCluster({
-    rootNodes: [{ url: `redis://127.0.0.1:${process.argv[2]}` }],
-    defaults: { disableClientInfo: true }, // See batches.js.
-  });
+  const client = createCluster({ rootNodes: [{ url: `redis://127.0.0.1:${process.argv[2]}` }] });
   client.on('error', () => {});
   await client.connect();
   const command = (key, ...args) => client.sendCommand(key, false, args);

@@ -32,6 +32,11 @@ class StreamGroup {
     this.hasGroup = Array.isArray(groups) && groups.length === 1;
   }
 
+  // In RESP3, XREADGROUP returns a map. node-redis makes an object of it, and ioredis a list of pairs.
+  entriesOf(reply) {
+    return Array.isArray(reply) ? reply[0][1] : reply[this.key];
+  }
+
   // Reads some entries, and acknowledges each.
   async step() {
     if (!this.hasGroup) {
@@ -40,7 +45,7 @@ class StreamGroup {
     }
     const reply = await this.send('XREADGROUP', 'GROUP', GROUP, CONSUMER, 'COUNT', '10', 'STREAMS',
       this.key, this.looksBack ? '0' : '>');
-    const entries = reply ? reply[0][1] : [];
+    const entries = reply ? this.entriesOf(reply) : [];
     this.looksBack = reply === undefined || (this.looksBack && entries.length > 0);
     for (const [id, [, value]] of entries) {
       assert(!this.done.has(id), `${id} of ${this.key} comes again`);

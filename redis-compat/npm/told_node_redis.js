@@ -1,4 +1,4 @@
-// A cluster client of node-redis 5.12 with RESP3, which asks for maintenance notifications by itself.
+// A cluster client of node-redis with RESP3, which asks for maintenance notifications by itself.
 // Arguments: the port of a node, the number of loops that write all the time, and "auto" or "disabled".
 // For each line "SLOT PORT" on its input, it waits until its own map has the slot at that port, writes
 // to keys of all slots, and prints "done". When the input ends, it prints its errors as JSON.
@@ -6,7 +6,7 @@
 
 const readline = require('node:readline');
 const { setTimeout: sleep } = require('node:timers/promises');
-const { createCluster } = require('redis-5.12');
+const { createCluster } = require('redis');
 
 const [port, loops, mode] = process.argv.slice(2);
 const KEYS = 200;
