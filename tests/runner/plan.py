@@ -44,7 +44,7 @@ def packages(runs: list[Run]) -> list[str]:
     groups = {group for run in runs for group in PACKAGES.get(run.row.stage, PACKAGES_DEFAULT).split()}
     if any(run.build != "-" for run in runs):
         groups |= {"run", "programs"}
-    if any(run.build == "thread" for run in runs):
+    if any(run.build in SANITIZERS for run in runs):
         groups.add("fuzz")
     return sorted(groups)
 

@@ -126,11 +126,11 @@ static void fail(struct listing *listing, const char *what, int error) {
     listing->has_failed = true;
 }
 
-/* Adds the file if it is a snapshot that the log goes on from. */
+/* Adds the file to the listing if it is a snapshot from which the WAL continues. */
 static void add_file(struct listing *listing, const struct disk *folder, const char *name,
                      enum base_place place) {
     struct snapshot_header header;
-    struct snapshot_end end;
+    struct snapshot_end end = {0};
     int found = snapshot_reader_peek(folder, name, &header, &end);
     if (found < 0) {
         fail(listing, name, found);

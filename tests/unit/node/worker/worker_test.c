@@ -157,7 +157,7 @@ START_TEST(a_pipeline_runs_before_what_arrived_later) {
     }
     workers_settle(workers);
     for (int i = 0; i < EACH; i++) {
-        char wanted[16];
+        char wanted[32];
         int length = snprintf(NULL, 0, "%d", (i + 1) * LONG);
         snprintf(wanted, sizeof(wanted), "$%d\r\n%d\r\n", length, (i + 1) * LONG);
         peer_expect(&peers[2 * i + 1], wanted);
