@@ -131,7 +131,7 @@ static int copy_log(const struct copy *above, const struct log_home *home, size_
 static int copy_kept(const struct copy *above, const struct log_home *home,
                      const struct bases *bases, uint64_t position) {
     const struct disk_name source = disk_name(&home->disk, BASES_FOLDER);
-    if (faccessat(above->source, source.text, F_OK, 0) != 0) {
+    if (above->source < 0 || faccessat(above->source, source.text, F_OK, 0) != 0) {
         return above->error;
     }
     struct copy copy = enter(above, source.text, BASES_FOLDER);

@@ -16,7 +16,11 @@ static int text_compare(const struct model_text *one, const struct model_text *o
 
 /* The value's from here on. */
 static void items_insert(struct model_value *value, uint32_t at, struct model_text item) {
-    value->items = realloc(value->items, (value->count + 1) * sizeof(item));
+    struct model_text *items = realloc(value->items, (value->count + 1) * sizeof(item));
+    if (items == NULL) {
+        abort();
+    }
+    value->items = items;
     memmove(&value->items[at + 1], &value->items[at], (value->count - at) * sizeof(item));
     value->items[at] = item;
     value->count++;

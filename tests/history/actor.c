@@ -117,8 +117,9 @@ static struct history *history_of(struct actor *actor, const struct step *step, 
 static void history_add(struct history *history, struct history_operation operation) {
     if (history->count == history->capacity) {
         history->capacity = 2 * history->capacity + 1024;
-        history->operations = realloc(history->operations, history->capacity * sizeof(operation));
-        ck_assert_ptr_nonnull(history->operations);
+        void *grown = realloc(history->operations, history->capacity * sizeof(operation));
+        ck_assert_ptr_nonnull(grown);
+        history->operations = grown;
     }
     history->operations[history->count++] = operation;
 }

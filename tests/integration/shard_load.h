@@ -198,7 +198,11 @@ static inline bool load_check_elements(struct load_client *client) {
 /* Appends a new number to two or three of the lists that stay, and to any of the others. */
 static inline bool load_append(struct load_client *client) {
     const size_t number = client->appends_count * LOAD_CLIENTS + client->number;
-    client->appends = realloc(client->appends, ++client->appends_count * sizeof(struct append));
+    void *grown = realloc(client->appends, ++client->appends_count * sizeof(struct append));
+    if (grown == NULL) {
+        abort();
+    }
+    client->appends = grown;
     struct append *append = &client->appends[client->appends_count - 1];
     const unsigned fixed = (1U << LOAD_FIXED_TAGS) - 1;
     *append = (struct append){

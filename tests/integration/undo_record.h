@@ -174,8 +174,9 @@ static inline bool record_database(struct record *record, redisContext *client, 
     redisAppendCommand(client, "KEYS *");
     bool is_read = record_reply(client, &names);
     size_t count = names->elements;
-    record->keys = realloc(record->keys, (record->count + count + 1) * sizeof(record->keys[0]));
-    ck_assert_ptr_nonnull(record->keys);
+    void *grown = realloc(record->keys, (record->count + count + 1) * sizeof(record->keys[0]));
+    ck_assert_ptr_nonnull(grown);
+    record->keys = grown;
     struct recorded *keys = &record->keys[record->count];
     for (size_t i = 0; i < count; i++) {
         keys[i] = (struct recorded){.database = database};

@@ -135,6 +135,7 @@ static void stamp_revocation_lists(const char *path, struct buffer *stamps) {
     for (const struct dirent *entry; (entry = readdir(folder)) != NULL;) {
         struct stat status;
         if (fnmatch("*.r[0-9]*", entry->d_name, 0) == 0 &&
+            /* NOLINTNEXTLINE(*.StdCLibraryFunctions): dirfd() cannot fail for an open directory. */
             fstatat(dirfd(folder), entry->d_name, &status, 0) == 0) {
             stamp_file(&status, stamps);
         }

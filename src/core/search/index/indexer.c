@@ -206,7 +206,7 @@ static bool read_cells(struct search_index *index, uint32_t id) {
         append_cell(indexer, 0);
     }
     bool is_suitable = true;
-    for (uint16_t i = 0; i < definition->fields_count; i++) {
+    for (uint16_t i = 0; i < (uint16_t)definition->fields_count; i++) {
         const bool was_suitable = is_suitable;
         struct field_values values;
         is_suitable =

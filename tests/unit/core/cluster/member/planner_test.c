@@ -286,7 +286,7 @@ static void form(const char *zones, uint8_t copies, uint16_t quorum) {
     maps_end();
     maps_begin();
     add_in_zones(zones);
-    const size_t count = strlen(zones);
+    const uint16_t count = (uint16_t)strlen(zones);
     for (uint16_t i = 0; i < count; i++) {
         const char node = (char)('a' + i);
         const char primary = (char)(node - i % copies);
