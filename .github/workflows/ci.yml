@@ -42,6 +42,10 @@ jobs:
           fetch-depth: 0 # The upgrade tests build the released commits.
           persist-credentials: false
 
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
+
       - name: Install micromamba for the comparisons with newer Redis and Valkey
         uses: mamba-org/setup-micromamba@v2
         with:
