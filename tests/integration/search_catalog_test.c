@@ -198,8 +198,8 @@ START_TEST(exported_files_bring_definitions_back) {
         "cp $from/dump.rdb $to",
         "$bin/tarn-log export $from $to/dump.rdb",
         "$bin/tarn-log export-aof $from $to/appendonly.aof",
-        "$bin/tarn-log export-aof $from $to/a.aof && "
-        "$bin/tarn-snapshot import $to/a.aof $to/dump.snapshot && rm $to/a.aof",
+        ("$bin/tarn-log export-aof $from $to/a.aof && "
+         "$bin/tarn-snapshot import $to/a.aof $to/dump.snapshot && rm $to/a.aof"),
     };
     struct server server = server_start(OPTIONS, NULL);
     redisContext *client = server_connect(&server);

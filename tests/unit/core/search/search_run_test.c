@@ -605,7 +605,7 @@ static bool is_noticed(struct call_harness *shard, const char *request, struct s
 
 START_TEST(merge_survives_damaged_answers_and_notices_another_definition) {
     static const char *const asked[] = {"FT.SEARCH i * SORTBY g LIMIT 0 2", "FT.SEARCH i w1",
-                                        "FT.AGGREGATE i *=>[KNN_2_@v_$b] LOAD 2 n g" NEAR,
+                                        ("FT.AGGREGATE i *=>[KNN_2_@v_$b] LOAD 2 n g" NEAR),
                                         "FT.INFO i"};
     struct call_harness shard;
     open_filled(&shard, 1, 1, 50);
