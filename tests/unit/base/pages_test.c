@@ -1,5 +1,5 @@
 /* base/regions.h on kernels with pages of 4, 16 and 64 KiB. The linker sends this program's calls
- * of sysconf() and madvise() to functions that obey the rules of such a kernel. */
+ * of sysconf(), mmap() and madvise() to functions that obey the rules of such a kernel. */
 #include "base/memory.h"
 #include "base/random.h"
 #include "base/regions.h"
@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #define PIECES (8 * REGION_PIECES)
@@ -21,9 +22,26 @@ long real_sysconf(int name) __asm__("__real_sysconf");
 long other_sysconf(int name) __asm__("__wrap_sysconf");
 int real_madvise(void *bytes, size_t size_bytes, int advice) __asm__("__real_madvise");
 int other_madvise(void *bytes, size_t size_bytes, int advice) __asm__("__wrap_madvise");
+/* With 64-bit file offsets, the C library's header renames mmap() to mmap64(). */
+typeof(mmap) real_mmap __asm__("__real_mmap64");
+typeof(mmap) other_mmap __asm__("__wrap_mmap64");
 
 long other_sysconf(int name) {
     return name == _SC_PAGESIZE && page_bytes != 0 ? (long)page_bytes : real_sysconf(name);
+}
+
+/* Returns an anonymous mapping that begins at a pretended page, by trimming a larger one. */
+void *other_mmap(void *address, size_t size_bytes, int protection, int flags, int file,
+                 off_t offset) {
+    const size_t extra_bytes = address == NULL && file == -1 ? page_bytes : 0;
+    char *bytes = real_mmap(address, size_bytes + extra_bytes, protection, flags, file, offset);
+    if (bytes == MAP_FAILED || extra_bytes == 0) {
+        return bytes;
+    }
+    const size_t skipped = -(uintptr_t)bytes % page_bytes;
+    ck_assert(skipped == 0 || munmap(bytes, skipped) == 0);
+    ck_assert_int_eq(munmap(bytes + skipped + size_bytes, extra_bytes - skipped), 0);
+    return bytes + skipped;
 }
 
 /* The address must begin a page, and the length is rounded up to whole pages. */
