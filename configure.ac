@@ -8,6 +8,7 @@ AM_SILENT_RULES([yes])
 dnl The default compiler may be too old. In a cross build, autoconf finds the one for the host.
 AS_IF([test -z "$CC$host_alias"], [CC=`"$srcdir/deps/compiler"` || AC_MSG_ERROR([no suitable C compiler])])
 AC_PROG_CC
+dnl Also check a compiler that the user or autoconf has chosen.
 CC=$CC "$srcdir/deps/compiler" >/dev/null || AC_MSG_ERROR([no suitable C compiler])
 : ${ARFLAGS=cr}
 AC_SUBST([ARFLAGS])
