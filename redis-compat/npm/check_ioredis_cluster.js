@@ -13,6 +13,7 @@ const MILLISECONDS = 1000;
 
 async function main() {
   const client = new Cluster([{ host: '127.0.0.1', port }], { redisOptions: { protocol } });
+  assert.match(await client.client('INFO'), new RegExp(` resp=${protocol}\\b`));
   const until = Date.now() + MILLISECONDS;
   let rounds = 0;
   for (const tag of tags) {
