@@ -290,7 +290,8 @@ static enum rdb_read_status read_file(struct batches *batches, FILE *file, const
     char *bytes = memory_alloc(READ_BYTES);
     enum rdb_read_status status = RDB_READ_MORE;
     while (status == RDB_READ_MORE) {
-        /* NOLINTNEXTLINE(*.Stream): an empty read after a short one signals the end. */
+        /* The loop reads once more at the end of the file, because it stops only on an empty read.
+         * NOLINTNEXTLINE(*.Stream) */
         struct span piece = span_of(bytes, fread(bytes, 1, READ_BYTES, file));
         if (ferror(file)) {
             buffer_format(&batches->report, "cannot read \"%s\": %s", path, strerror(errno));

@@ -83,7 +83,8 @@ void match_terms_find(struct matcher *matcher, const struct index_row *row) {
         const uint32_t cell = row->cells[i];
         for (uint32_t at = terms->buckets[cell % MATCH_TERMS_BUCKETS]; at != 0;
              at = links[at - 1].next) {
-            /* NOLINTNEXTLINE(*.NullDereference): without links, all buckets are 0. */
+            /* `links` is NULL only if every bucket is empty, and then this loop does not run.
+             * NOLINTNEXTLINE(*.NullDereference) */
             visits[links[at - 1].node] |= links[at - 1].term == cell;
         }
     }
