@@ -1,4 +1,5 @@
 /* maxmemory: what counts against it, and when. */
+#include "tests/integration/injection.h"
 #include "tests/integration/nodes.h"
 #include "tests/integration/replicas.h"
 
@@ -201,7 +202,9 @@ START_TEST(wal_buffers_are_freed_when_writes_stop) {
 }
 END_TEST
 
+/* The WAL keeps each payload until it is synced, in a block that is larger than the payload. */
 START_TEST(renaming_a_large_collection_evicts_nothing) {
+    injection_begin();
     struct server server =
         server_start(server_worker_options[_i], DEBUG, "--maxmemory-policy allkeys-lru", NULL);
     redisContext *client = server_connect(&server);
@@ -212,9 +215,13 @@ START_TEST(renaming_a_large_collection_evicts_nothing) {
     eventually_int(info(client, "mem_not_counted_for_evict"), <, 256 * 1024);
     leave_room(client, 1536 * 1024);
     char command[64];
+    injection_of(&server)->calls[INJECTION_SYNC].stall = true;
     for (int i = 0; i < 10; i++) {
         snprintf(command, sizeof(command), "RENAME name:%d name:%d", i, i + 1);
         EXPECT(client, "+OK", command);
+        if (i == 5) { /* More payloads would fill the WAL's buffer. */
+            injection_heal_disk(&server);
+        }
     }
     EXPECT(client, ":50000", "ZCARD name:10");
     ck_assert_int_eq(info(client, "evicted_keys"), 0);

@@ -14,6 +14,7 @@ void oplog_batch_add_block(struct oplog_batch *batch, struct block *block) {
     batch->blocks[batch->blocks_count++] =
         (struct oplog_batch_block){.at = batch->bytes.length, .block = block_hold(block)};
     batch->blocks_bytes += block->length;
+    batch->blocks_occupied_bytes += block_occupied_bytes(block);
 }
 
 void oplog_batch_clear(struct oplog_batch *batch) {
@@ -22,6 +23,7 @@ void oplog_batch_clear(struct oplog_batch *batch) {
     }
     batch->blocks_count = 0;
     batch->blocks_bytes = 0;
+    batch->blocks_occupied_bytes = 0;
     buffer_clear(&batch->bytes);
 }
 
@@ -47,11 +49,6 @@ void oplog_batch_free(struct oplog_batch *batch) {
     buffer_free(&batch->bytes);
     memory_free(batch->blocks);
     *batch = OPLOG_BATCH_EMPTY;
-}
-
-size_t oplog_batch_held_bytes(const struct oplog_batch *batch) {
-    return batch->bytes.capacity + batch->blocks_bytes +
-           batch->blocks_capacity * sizeof(struct oplog_batch_block);
 }
 
 size_t oplog_batch_parts(const struct oplog_batch *batch, struct iovec *parts) {

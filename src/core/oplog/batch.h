@@ -25,7 +25,8 @@ struct oplog_batch {
     struct oplog_batch_block *blocks;
     uint32_t blocks_count;
     uint32_t blocks_capacity;
-    size_t blocks_bytes;
+    size_t blocks_bytes;          /* the sum of the blocks' lengths */
+    size_t blocks_occupied_bytes; /* their memory, including unused capacity */
 };
 
 #define OPLOG_BATCH_EMPTY ((struct oplog_batch){.bytes = BUFFER_EMPTY})
@@ -43,8 +44,12 @@ static inline size_t oplog_batch_bytes(const struct oplog_batch *batch) {
     return batch->bytes.length + batch->blocks_bytes;
 }
 
-/* Bytes of memory that it keeps occupied. */
-size_t oplog_batch_held_bytes(const struct oplog_batch *batch);
+/* Returns the memory that the batch keeps allocated. The batch can be the last holder of a block,
+ * so each block counts in full. */
+static inline size_t oplog_batch_held_bytes(const struct oplog_batch *batch) {
+    return batch->bytes.capacity + batch->blocks_occupied_bytes +
+           batch->blocks_capacity * sizeof(struct oplog_batch_block);
+}
 
 /* The content's parts, at most oplog_batch_parts_max(); answers how many. */
 size_t oplog_batch_parts(const struct oplog_batch *batch, struct iovec *parts);

@@ -73,8 +73,8 @@ static void move_part(struct encoding *encoding) {
     }
 }
 
-/* Frees the unused end of the block, which would count toward maxmemory while the WAL has the
- * block. A paged block does not count, and would be copied. */
+/* Frees the unused end of the block, which would count toward the WAL's memory limits until it is
+ * synced. A paged block is left alone, because it would be copied. */
 static void trim_block(struct encoding *encoding) {
     const size_t size = memory_class_bytes(sizeof(struct block) + encoding->block->length);
     struct block *block =

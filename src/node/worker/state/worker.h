@@ -291,12 +291,10 @@ static inline void worker_publish_held_heap(struct worker *worker) {
     atomic_store(&worker->usage.heap_held_bytes, worker_store(worker)->heap.held_bytes);
 }
 
-/* Publishes the memory of the worker's batch, which does not count toward maxmemory. The allocator
- * may have rounded each block up by a quarter. */
+/* Publishes the memory of the worker's batch, which does not count toward maxmemory. */
 static inline void worker_publish_batch(struct worker *worker) {
-    const struct oplog_batch *batch = &worker->batch;
-    const size_t bytes = batch->bytes.capacity + batch->blocks_bytes + batch->blocks_bytes / 4;
-    atomic_store_explicit(&worker->usage.batch_bytes, bytes, memory_order_relaxed);
+    atomic_store_explicit(&worker->usage.batch_bytes, oplog_batch_held_bytes(&worker->batch),
+                          memory_order_relaxed);
 }
 
 /* Publishes the memory of the worker's usable stores, its batch and its thread. On that thread. */
