@@ -2,9 +2,6 @@
 
 #include "node/worker/connection/quorum_gate.h"
 
-/* A reply is collected, kept for merging and copied to the output, in buffers with spare room. */
-#define COPIES_MAX 4
-
 /* Returns the size of the connection's buffers, without the large arguments of a parsed request. */
 static size_t buffered_bytes(const struct connection *connection) {
     const struct transaction *transaction = connection->transaction;
@@ -37,7 +34,7 @@ static size_t argument_bytes(const struct connection *connection) {
 
 /* Sets the bound for buffers of this size. */
 static void set_bound(struct connection *connection, size_t bytes) {
-    const uint64_t bound = bytes < TRANSIT_BYTES_MIN ? 0 : (uint64_t)bytes * COPIES_MAX;
+    const uint64_t bound = bytes < TRANSIT_BYTES_MIN ? 0 : (uint64_t)bytes * TRANSIT_COPIES_MAX;
     if (bound != connection->remote.transit_bound) {
         atomic_fetch_add(&connection->home->node->counters.transit_bound,
                          bound - connection->remote.transit_bound);
@@ -47,7 +44,7 @@ static void set_bound(struct connection *connection, size_t bytes) {
 
 void transit_declare_any(struct connection *connection, size_t more_bytes) {
     const size_t bytes = buffered_bytes(connection) + more_bytes;
-    if (bytes > connection->remote.transit_bound / COPIES_MAX) {
+    if (bytes > connection->remote.transit_bound / TRANSIT_COPIES_MAX) {
         set_bound(connection, bytes);
     }
 }
@@ -78,11 +75,11 @@ void transit_forget(struct connection *connection) {
 }
 
 void transit_add(struct node *node, size_t bytes) {
-    atomic_fetch_add(&node->counters.transit_bound, (uint64_t)bytes * COPIES_MAX);
+    atomic_fetch_add(&node->counters.transit_bound, (uint64_t)bytes * TRANSIT_COPIES_MAX);
 }
 
 void transit_remove(struct node *node, size_t bytes) {
-    atomic_fetch_sub(&node->counters.transit_bound, (uint64_t)bytes * COPIES_MAX);
+    atomic_fetch_sub(&node->counters.transit_bound, (uint64_t)bytes * TRANSIT_COPIES_MAX);
 }
 
 uint64_t transit_bound(const struct node *node) {
@@ -91,7 +88,7 @@ uint64_t transit_bound(const struct node *node) {
         if (atomic_load(&node->workers[i]->usage.has_undeclared_transit)) {
             return UINT64_MAX;
         }
-        bound += (uint64_t)worker_notice_bytes(node->workers[i]) * COPIES_MAX;
+        bound += (uint64_t)worker_notice_bytes(node->workers[i]) * TRANSIT_COPIES_MAX;
     }
     return bound;
 }

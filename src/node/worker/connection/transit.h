@@ -1,7 +1,7 @@
 /* Transit memory: large requests and replies that pass through this node on their way to or from
  * another one. They are not this node's data, so they must not cause evictions or OOM errors.
- * The same holds for messages that wait for the cluster bus or for another worker, and for
- * replies on a node with value compression.
+ * The same holds for messages that wait for the cluster bus or for another worker, for replies on
+ * a node with value compression, and for the new slabs of a RENAME, COPY or MOVE in progress.
  *
  * maxmemory applies to what the allocator reports, and a value in transit is copied several times.
  * The copies are not tracked one by one. Each connection declares an upper bound, and the counted
@@ -17,6 +17,9 @@
 
 /* Smaller buffers count like those of any client. */
 #define TRANSIT_BYTES_MIN ((size_t)64 * 1024)
+/* A bound is this multiple of the declared bytes. A reply is collected, kept for merging and copied
+ * to the output, in buffers with spare capacity. */
+#define TRANSIT_COPIES_MAX 4
 
 /* Raises the bound of a tunnel, or of a client of the standalone port, to cover its buffers and
  * `more_bytes` that it is about to allocate. Ignores other connections. */

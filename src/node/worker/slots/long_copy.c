@@ -2,10 +2,14 @@
 
 #include "base/memory.h"
 #include "node/worker/connection/refusal.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/request/key_holds.h"
 #include "node/worker/slots/removal.h"
 
 #include <string.h>
+
+/* One step of a clone can allocate a slab of every size class. */
+#define RUN_TRANSIT_BYTES (HEAP_SLACK_BYTES_MAX / TRANSIT_COPIES_MAX)
 
 enum { SOURCE, TARGET, KEYS };
 
@@ -55,9 +59,35 @@ static void release_keys(struct long_copy *copy) {
 
 /* ---- runs ---- */
 
+/* Whether another worker may compare the memory with maxmemory during a run. Options change only
+ * between runs. */
+static bool is_measured(const struct node *node) {
+    return node->worker_count > 1 && node->store_options->maxmemory != 0;
+}
+
+/* Declares the slabs that the run may allocate as transit memory. They are not published as part of
+ * a heap until the run ends, so a measurement would count them toward maxmemory. */
+static void begin_run(struct node *node) {
+    if (is_measured(node)) {
+        transit_add(node, RUN_TRANSIT_BYTES);
+    }
+}
+
+/* Publishes the size of the slabs, and then withdraws the declaration of begin_run(). */
+static void end_run(struct worker *worker) {
+    if (!is_measured(worker->node)) {
+        return;
+    }
+    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
+        worker_publish_held_heap(worker->node->workers[locks_first(left)]);
+    }
+    transit_remove(worker->node, RUN_TRANSIT_BYTES);
+}
+
 struct copying *long_copy_resume(struct worker *worker, struct request_list *list,
                                  struct copying *first) {
     struct node *node = worker->node;
+    begin_run(node);
     /* A replica applies its primary's writes regardless of key holds, so it copies in a single
      * run. */
     const bool may_pause = !node_is_led(node) && node->key_holds != NULL;
@@ -81,6 +111,7 @@ struct copying *long_copy_resume(struct worker *worker, struct request_list *lis
 void long_copy_pause(struct worker *worker, struct request_list *list, struct copying *copying,
                      int64_t duration_us) {
     struct request *request = &list->items[list->next];
+    end_run(worker);
     request->copies = (LONG_COPY_STARTS_MAX - copying->starts_left) & 3;
     request->tries = 0; /* The request has made progress, so it needs no stop. */
     if (list->copy == NULL) {
@@ -118,6 +149,7 @@ int64_t long_copy_end(struct worker *worker, struct request_list *list, struct c
     worker_publish_batch(worker);
     copying_end_source(copying);
     end_clone(worker, copying);
+    end_run(worker);
     if (copy == NULL) {
         return 0;
     }

@@ -30,7 +30,8 @@ static inline bool long_copy_has_begun(const struct connection *connection) {
 }
 
 /* Returns the state for the next run of the list's next request. For the first run, that is
- * `first`, which it initializes. */
+ * `first`, which it initializes. The same worker must end the run with long_copy_pause() or
+ * long_copy_end(). */
 struct copying *long_copy_resume(struct worker *worker, struct request_list *list,
                                  struct copying *first);
 

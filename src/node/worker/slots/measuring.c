@@ -31,25 +31,28 @@ static uint64_t own_bytes_of_workers(const struct node *node) {
            node_log_memory_all(node);
 }
 
+static uint64_t higher(uint64_t one, uint64_t other) {
+    return one > other ? one : other;
+}
+
 /* Returns how much of the measured memory counts toward maxmemory. Growth since the last
- * measurement is left out as far as memory in transit can explain it. */
-static uint64_t without_transit(const struct node *node, uint64_t measured, uint64_t bound_before) {
-    const uint64_t bound_after = transit_bound(node);
-    const uint64_t bound = bound_before > bound_after ? bound_before : bound_after;
+ * measurement is left out as far as `bound` bytes in transit can explain it. */
+static uint64_t without_transit(const struct node *node, uint64_t measured, uint64_t bound) {
     const uint64_t last = atomic_load(&node->counters.memory_counted_bytes);
     const uint64_t growth = measured > last ? measured - last : 0;
     return measured - (growth < bound ? growth : bound);
 }
 
-/* With the mutex. Other threads free images and log buffers meanwhile. What the allocator has still
- * counted must not seem to be data: that would evict keys. So the server's own bytes are read
- * before and after the allocator's figures, and the higher number is left out. Chunks of an image
- * can be both allocated and freed between these two readings, so they are added to the second. */
+/* Measures the memory outside the heaps. The caller holds the mutex, but other threads continue to
+ * allocate and free. Their changes must not be mistaken for client memory, which would evict keys.
+ * So each amount that is left out is read before and after the allocator's statistics, and the
+ * higher reading is used. Snapshot chunks can be both allocated and freed between the two readings,
+ * so they are added to the second. */
 static void measure_memory(struct node *node) {
     ASSERT_HELD(&node->memory_mutex);
     int64_t begin_us = clock_monotonic_us();
     int64_t thread = node_thread_bytes(node);
-    uint64_t held = node_heap_held_bytes(node);
+    uint64_t held_before = node_heap_held_bytes(node);
     uint64_t transit_before = transit_bound(node);
     uint64_t freed_before = atomic_load(&node->counters.cutting_freed_bytes);
     uint64_t own_before = own_bytes_of_workers(node);
@@ -57,11 +60,14 @@ static void measure_memory(struct node *node) {
     memory_totals_read(&totals);
     uint64_t own_after = own_bytes_of_workers(node);
     own_after += atomic_load(&node->counters.cutting_freed_bytes) - freed_before;
-    uint64_t own = totals.own + (own_before > own_after ? own_before : own_after);
+    uint64_t own = totals.own + higher(own_before, own_after);
+    /* In this order, because a worker publishes its heaps before it withdraws its bound. */
+    uint64_t transit = higher(transit_before, transit_bound(node));
+    uint64_t held = higher(held_before, node_heap_held_bytes(node));
     uint64_t other = totals.allocated > held ? totals.allocated - held : 0;
     atomic_store_explicit(&node->counters.memory_other_bytes, other, memory_order_relaxed);
     uint64_t measured = other > own ? other - own : 0;
-    uint64_t counted = without_transit(node, measured, transit_before);
+    uint64_t counted = without_transit(node, measured, transit);
     atomic_store_explicit(&node->counters.memory_counted_bytes, counted, memory_order_relaxed);
     atomic_store_explicit(&node->counters.memory_transit_bytes, measured - counted,
                           memory_order_relaxed);

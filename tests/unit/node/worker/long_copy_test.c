@@ -9,11 +9,14 @@
 
 #include "tests/unit/node/worker/workers.h"
 
+#include "base/io/mutex_ranks.h"
 #include "core/commands/effect_codec.h"
 #include "core/store/value.h"
 #include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/request/key_holds.h"
 #include "node/worker/slots/long_copy.h"
+#include "node/worker/slots/measuring.h"
 #include "node/worker/store/recording.h"
 
 #define ELEMENTS 6000
@@ -465,6 +468,39 @@ START_TEST(its_clone_does_not_count_toward_maxmemory_before_the_last_run) {
 }
 END_TEST
 
+/* Measures in the middle of a command, as another worker can. */
+static void measure(void *node, const struct worker *, const struct place *,
+                    const struct effect *) {
+    node_measure_memory(node);
+}
+
+START_TEST(a_measurement_during_a_run_does_not_count_the_new_slabs) {
+    struct scene scene = scene_new(2, &models[2]);
+    struct node *node = &scene.workers->node;
+    for (int i = 0; i < 200; i++) { /* A single run copies this many members. */
+        char command[128];
+        snprintf(command, sizeof(command), "ZADD " NEAR " 1 " TEXT_32 "%d\r\n", i);
+        ask(&scene, command, ":1\r\n");
+    }
+    scene.workers->store_options.maxmemory = INT32_MAX;
+    mutex_init(&node->memory_mutex, MUTEX_MEMORY_MEASURE);
+    scene.watch = (struct write_watch){.written = measure, .context = node};
+    recording_set_watch(node, &scene.watch);
+    node_measure_memory(node);
+    const uint64_t counted_bytes = atomic_load(&node->counters.memory_counted_bytes);
+    const uint64_t held_bytes = node_heap_held_bytes(node);
+    ask(&scene, "COPY " NEAR " " TARGET "\r\n", ":1\r\n");
+    const uint64_t grown_bytes = node_heap_held_bytes(node) - held_bytes;
+    ck_assert_uint_lt(atomic_load(&node->counters.memory_counted_bytes),
+                      counted_bytes + grown_bytes / 2);
+    begin(&scene, "COPY " SOURCE " " TARGET " REPLACE\r\n");
+    ck_assert_uint_eq(transit_bound(node), 0);
+    await(&scene, &scene.sender, ":1\r\n");
+    ck_assert_uint_eq(transit_bound(node), 0);
+    scene_free(&scene);
+}
+END_TEST
+
 START_TEST(a_connection_that_is_closed_in_the_middle_leaves_nothing) {
     struct scene scene = scene_new(2, &models[_i]);
     const size_t bytes = settled_bytes(&scene);
@@ -507,6 +543,7 @@ int main(void) {
     tcase_add_test(cases, a_source_that_expires_is_not_copied);
     tcase_add_test(cases, a_refusal_in_the_middle_releases_the_keys);
     tcase_add_test(cases, its_clone_does_not_count_toward_maxmemory_before_the_last_run);
+    tcase_add_test(cases, a_measurement_during_a_run_does_not_count_the_new_slabs);
     tcase_add_loop_test(cases, a_connection_that_is_closed_in_the_middle_leaves_nothing, 0, types);
     tcase_add_test(cases, a_client_that_only_ends_its_side_gets_its_copy);
     suite_add_tcase(suite, cases);
