@@ -2,6 +2,7 @@
 #include "core/cluster/member/bus/duplicate.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/formats/member_file.h"
+#include "core/store/features.h"
 #include "tests/unit/core/cluster/member/members.h"
 
 /* Compares in both directions, which must agree. */
@@ -153,6 +154,36 @@ START_TEST(of_two_linked_processes_the_younger_leaves) {
 }
 END_TEST
 
+/* Restarts node 2 without its links, so that it cannot compare its WAL with the primary's. */
+static void restart_isolated(void) {
+    world_stop(&world->nodes[2], false);
+    for (size_t i = 0; i < 2; i++) {
+        world->network.is_cut[i][2] = world->network.is_cut[2][i] = true;
+    }
+    world_start(&world->nodes[2]);
+    pass_ms(100);
+}
+
+START_TEST(another_history_is_a_rollback_only_if_the_node_started_with_it) {
+    form_shard(3, 1);
+    struct node *replica = &world->nodes[2];
+    world_stop(replica, false);
+    replica->features = FEATURES_KNOWN; /* Older versions do not store their watermark. */
+    world_start(replica);
+    server_append(&world->nodes[0]);
+    pass_ms(2 * HINTS_PERIOD_MS);
+    restart_isolated();
+    ck_assert(!world_status(replica).is_rolled_back);
+    /* The replica follows its primary into a new history before it learns of the new epoch. */
+    replica->server.copy.history.epoch++;
+    pass_ms(100);
+    ck_assert(!world_status(replica).is_rolled_back);
+    restart_isolated();
+    ck_assert(world_status(replica).is_rolled_back);
+    end();
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         the_timeline_that_branched_off_first_yields,
@@ -164,6 +195,7 @@ int main(void) {
         a_duplicate_is_certain_only_if_the_linked_process_lives_on,
         a_process_does_not_serve_until_the_refusals_end,
         of_two_linked_processes_the_younger_leaves,
+        another_history_is_a_rollback_only_if_the_node_started_with_it,
     };
     return unit_run(unit_suite("identity", tests, UNIT_COUNT(tests)));
 }

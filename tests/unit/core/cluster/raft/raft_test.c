@@ -184,6 +184,25 @@ START_TEST(a_follower_commits_no_further_than_it_was_told_entries) {
 }
 END_TEST
 
+START_TEST(the_commit_index_of_a_lost_history_is_dropped_in_the_next_term) {
+    struct group *group = group_new(5);
+    group_elect(group, 0);
+    const struct raft_status before = group_status(group, 2);
+    /* A late heartbeat from the leader of a history that this node has left. */
+    struct raft_message late = group_message(RAFT_APPEND, 0, 2, before.term);
+    late.append = (struct raft_append){.previous_index = before.last_index + 100,
+                                       .previous_term = before.term,
+                                       .commit = before.last_index + 100};
+    group_receive(group, 2, &late);
+    ck_assert_uint_eq(group_status(group, 2).commit_heard, before.last_index + 100);
+    group->nodes[0].is_isolated = true;
+    group_elect(group, 1);
+    group_pass(group, 2 * GROUP_HEARTBEAT_MS);
+    ck_assert_uint_eq(group_status(group, 2).commit_heard, group_status(group, 1).commit);
+    group_free(group);
+}
+END_TEST
+
 START_TEST(answers_that_no_member_can_give_change_nothing) {
     struct group *group = group_new(3);
     group_elect(group, 0);
@@ -417,6 +436,7 @@ int main(void) {
         old_and_repeated_appends_take_nothing_away,
         a_leader_that_contradicts_what_is_committed_is_not_obeyed,
         a_follower_commits_no_further_than_it_was_told_entries,
+        the_commit_index_of_a_lost_history_is_dropped_in_the_next_term,
         answers_that_no_member_can_give_change_nothing,
         what_was_committed_is_applied_after_a_restart_without_a_leader,
         what_is_not_committed_has_a_limit,
