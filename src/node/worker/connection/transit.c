@@ -79,7 +79,9 @@ void transit_add(struct node *node, size_t bytes) {
 }
 
 void transit_remove(struct node *node, size_t bytes) {
-    atomic_fetch_sub(&node->counters.transit_bound, (uint64_t)bytes * TRANSIT_COPIES_MAX);
+    const uint64_t bound = (uint64_t)bytes * TRANSIT_COPIES_MAX;
+    const uint64_t before = atomic_fetch_sub(&node->counters.transit_bound, bound);
+    ASSERT_IN_TESTS(before >= bound);
 }
 
 uint64_t transit_bound(const struct node *node) {

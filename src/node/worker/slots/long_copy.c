@@ -111,7 +111,6 @@ struct copying *long_copy_resume(struct worker *worker, struct request_list *lis
 void long_copy_pause(struct worker *worker, struct request_list *list, struct copying *copying,
                      int64_t duration_us) {
     struct request *request = &list->items[list->next];
-    end_run(worker);
     request->copies = (LONG_COPY_STARTS_MAX - copying->starts_left) & 3;
     request->tries = 0; /* The request has made progress, so it needs no stop. */
     if (list->copy == NULL) {
@@ -125,6 +124,7 @@ void long_copy_pause(struct worker *worker, struct request_list *list, struct co
         }
     }
     list->copy->ran_us += duration_us;
+    end_run(worker);
 }
 
 /* Ends the clone, which then counts toward maxmemory. Other workers must first see that it, or the
