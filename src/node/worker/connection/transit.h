@@ -1,7 +1,7 @@
 /* Transit memory: large requests and replies that pass through this node on their way to or from
  * another one. They are not this node's data, so they must not cause evictions or OOM errors.
  * The same holds for messages that wait for the cluster bus or for another worker, for replies on
- * a node with value compression, and for the new slabs of a RENAME, COPY or MOVE in progress.
+ * a node with value compression, and for the new slabs of a long copy (slots/long_copy.h).
  *
  * maxmemory applies to what the allocator reports, and a value in transit is copied several times.
  * The copies are not tracked one by one. Each connection declares an upper bound, and the counted
@@ -35,8 +35,8 @@ void transit_review(struct connection *connection);
 /* Withdraws the bound of a connection whose buffers have been freed. */
 void transit_forget(struct connection *connection);
 
-/* Declares bytes of a queue that belongs to no connection, before they are allocated, and withdraws
- * them after they are freed. Any thread. */
+/* Declares bytes that belong to no connection, before they are allocated, and withdraws them after
+ * they are freed or published as part of a heap. Any thread. */
 void transit_add(struct node *node, size_t bytes);
 void transit_remove(struct node *node, size_t bytes);
 

@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-/* One step of a clone can allocate a slab of every size class. */
+/* One step of a clone can allocate a slab of every size class. transit_add() multiplies this. */
 #define RUN_TRANSIT_BYTES (HEAP_SLACK_BYTES_MAX / TRANSIT_COPIES_MAX)
 
 enum { SOURCE, TARGET, KEYS };

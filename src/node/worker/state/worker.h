@@ -286,9 +286,12 @@ static inline void worker_publish_heap(struct worker *worker) {
     }
 }
 
-/* Publishes only the size of the store's slabs. */
+/* Publishes only the size of the store's slabs, if it has changed. */
 static inline void worker_publish_held_heap(struct worker *worker) {
-    atomic_store(&worker->usage.heap_held_bytes, worker_store(worker)->heap.held_bytes);
+    const size_t held_bytes = worker_store(worker)->heap.held_bytes;
+    if (atomic_load_explicit(&worker->usage.heap_held_bytes, memory_order_relaxed) != held_bytes) {
+        atomic_store(&worker->usage.heap_held_bytes, held_bytes);
+    }
 }
 
 /* Publishes the memory of the worker's batch, which does not count toward maxmemory. */

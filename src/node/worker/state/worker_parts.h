@@ -106,7 +106,7 @@ struct worker_usage {
     /* Written by the worker that has locked the store. */
     alignas(CACHE_LINE_BYTES) atomic_uint_least64_t heap_bytes;
     atomic_uint_least64_t heap_held_bytes;
-    alignas(CACHE_LINE_BYTES) atomic_uint_least64_t batch_bytes; /* the capacity of the batch */
+    alignas(CACHE_LINE_BYTES) atomic_uint_least64_t batch_bytes; /* the memory of the batch */
     atomic_int_least64_t thread_bytes;                           /* memory_thread_bytes() */
     atomic_bool has_undeclared_transit;
     struct memory_thread thread; /* valid once the thread runs */

@@ -501,6 +501,27 @@ START_TEST(a_measurement_during_a_run_does_not_count_the_new_slabs) {
 }
 END_TEST
 
+START_TEST(a_run_that_cannot_hold_its_keys_withdraws_its_transit_bound_once) {
+    struct scene scene = scene_new(2, &models[0]);
+    struct worker *worker = workers_at(scene.workers, 0);
+    scene.workers->store_options.maxmemory = INT32_MAX;
+    struct key_hold other = {.key = span_of_string(TARGET), .owner = &scene};
+    ck_assert(key_holds_add(worker->node, &other));
+    struct request request = {};
+    struct request_list list = {.items = &request};
+    struct copying first;
+    struct copying *copying = long_copy_resume(worker, &list, &first);
+    ck_assert_uint_gt(transit_bound(worker->node), 0);
+    copying->keys[0] = span_of_string(SOURCE);
+    copying->keys[1] = other.key;
+    long_copy_pause(worker, &list, copying, 0);
+    ck_assert_ptr_null(list.copy);
+    ck_assert_uint_eq(transit_bound(worker->node), 0);
+    key_holds_remove(worker->node, &other);
+    scene_free(&scene);
+}
+END_TEST
+
 START_TEST(a_connection_that_is_closed_in_the_middle_leaves_nothing) {
     struct scene scene = scene_new(2, &models[_i]);
     const size_t bytes = settled_bytes(&scene);
@@ -544,6 +565,7 @@ int main(void) {
     tcase_add_test(cases, a_refusal_in_the_middle_releases_the_keys);
     tcase_add_test(cases, its_clone_does_not_count_toward_maxmemory_before_the_last_run);
     tcase_add_test(cases, a_measurement_during_a_run_does_not_count_the_new_slabs);
+    tcase_add_test(cases, a_run_that_cannot_hold_its_keys_withdraws_its_transit_bound_once);
     tcase_add_loop_test(cases, a_connection_that_is_closed_in_the_middle_leaves_nothing, 0, types);
     tcase_add_test(cases, a_client_that_only_ends_its_side_gets_its_copy);
     suite_add_tcase(suite, cases);
