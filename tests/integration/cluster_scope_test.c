@@ -283,6 +283,8 @@ static void check_missing_node(struct server *nodes, redisContext *tool, const c
     expect_info_part(tool, "stats", "tarn_scope_nodes_missing:1\r");
     EXPECT_PART(tool, "_strlen:calls=1,", "INFO commandstats");
     server_kill(&nodes[3]);
+    /* Otherwise the failure could be recorded after the restart, in the middle of the checks. */
+    node_expect_soon(&nodes[0], "slave,fail ", "CLUSTER NODES");
     node_restart(&nodes[3], options);
     node_ask(&entry, "STRLEN b");
     expect_info_part(tool, "commandstats", "_strlen:calls=2,");
