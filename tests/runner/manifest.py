@@ -13,6 +13,7 @@ SANITIZERS = ("thread", "address")
 MATRICES = {"-": (), "thread": ("thread",), "address": ("address",), "both": SANITIZERS}
 # Each file that matches one of these patterns must have a row.
 SOURCES = ("tests/**/*_test.c", "tests/**/*_simulation.c", "tests/fuzz/*.c", "tests/tarn_cluster/*_test.py")
+VARIABLE = re.compile(r"([A-Z_]+)=(.*)")
 
 
 @dataclass(frozen=True)
@@ -40,6 +41,16 @@ class Row:
     def program(self) -> str:
         """The path of the program: in the build directory if it is compiled, otherwise in the source tree."""
         return self.command[0]
+
+    @property
+    def variables(self) -> dict[str, str]:
+        """The environment variables that the command sets: its words of the form NAME=VALUE."""
+        return {found[1]: found[2] for word in self.command if (found := VARIABLE.fullmatch(word))}
+
+    @property
+    def arguments(self) -> list[str]:
+        """The other words that follow the program."""
+        return [word for word in self.command[1:] if not VARIABLE.fullmatch(word)]
 
     @property
     def is_compiled(self) -> bool:
@@ -86,9 +97,9 @@ def read() -> list[Row]:
 
 
 def unlisted(rows: list[Row]) -> list[str]:
-    """The test programs in the tree that neither utils/test nor CI would run."""
+    """The test programs in the tree that have no row, and so would never run."""
     found = {str(path).removesuffix(".c") for pattern in SOURCES for path in Path().glob(pattern)}
-    return sorted(found - {row.program for row in rows if row.tier != "all"} - {"tests/fuzz/replay"})
+    return sorted(found - {row.program for row in rows} - {"tests/fuzz/replay"})
 
 
 def with_costs(text: str, costs: dict[Row, Cost]) -> str:

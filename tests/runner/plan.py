@@ -66,13 +66,13 @@ def environment_of(run: Run) -> dict[str, str]:
         variables["TARN_TEST_MOVING"] = "yes"
     if run.row.stage not in COMPILING_STAGES:
         variables["JOBS"] = "1"  # The scheduler decides what runs in parallel.
-    return variables
+    return variables | run.row.variables
 
 
 def arguments_of(run: Run) -> list[str]:
     """The command line of a test."""
     row = run.row
-    arguments = list(row.command)
+    arguments = [row.program, *row.arguments]
     if row.program.startswith(("tests/tarn_cluster/", "tests/sites/")):
         arguments.insert(0, "tests/tarn_cluster/run")
     if row.stage == "fuzz":

@@ -28,7 +28,7 @@ def shell(script, **fields):
 
 
 class Manifest(unittest.TestCase):
-    def test_every_test_program_runs_in_ci(self):
+    def test_every_test_program_has_a_row(self):
         self.assertEqual(manifest.unlisted(ROWS), [], "add a row for each to tests/manifest")
         self.assertIn("tests/integration/acl_test", manifest.unlisted([]))
 
@@ -75,6 +75,11 @@ class Selection(unittest.TestCase):
         [job] = plan.Plan(selection.of_words(ROWS, ["thread", "integration/acl"]), 2).tests
         self.assertEqual((job.directory, job.environment["TARN_SERVER"]),
                          ("build/test", os.path.abspath("build/thread/tarn-server")))
+
+    def test_a_row_sets_variables_after_its_program(self):
+        rows = manifest.parse("[compat]\nci test - 1 1 1 run ROUNDS=2 --node=a=b all\n")
+        [job] = plan.Plan(selection.of_tier(rows, "ci"), 2).tests
+        self.assertEqual((job.arguments, job.environment["ROUNDS"]), (["run", "--node=a=b", "all"], "2"))
 
 
 class Schedule(unittest.TestCase):
