@@ -847,65 +847,69 @@ START_TEST(only_one_unfinished_transaction_is_spared_among_all_workers) {
 }
 END_TEST
 
-int main(void) {
+/* Set by the argument "sample". */
+static bool is_sample;
+
+/* Adds each variant of a test, or only the first one in a sample. */
+static void add_variants(TCase *tcase, const TTest *test, int count) {
+    tcase_add_loop_test(tcase, test, 0, is_sample ? 1 : count);
+}
+
+int main(int argc, char **argv) {
+    is_sample = argc > 1 && strcmp(argv[1], "sample") == 0;
     Suite *suite = suite_create("resident_memory");
     TCase *tcase = tcase_create("resident_memory");
     tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
     if (server_is_sanitized()) {
         unit_skip("a sanitized server has another allocator");
     } else {
-        tcase_add_loop_test(tcase, resident_memory_stays_within_the_bound_while_sizes_change, 0,
-                            UNIT_COUNT(drifts));
-        tcase_add_loop_test(tcase, deleted_values_do_not_pile_up_in_a_script, 0, 2);
+        add_variants(tcase, resident_memory_stays_within_the_bound_while_sizes_change,
+                     UNIT_COUNT(drifts));
+        add_variants(tcase, deleted_values_do_not_pile_up_in_a_script, 2);
         tcase_add_test(tcase, replicas_and_replay_stay_within_the_bound);
         tcase_add_test(tcase, workers_share_the_buffers_of_a_replay);
-        tcase_add_loop_test(tcase, memory_returns_after_mass_expiry, 0, 2);
-        tcase_add_loop_test(tcase, memory_returns_after_a_large_script, 0,
-                            UNIT_COUNT(large_scripts));
+        add_variants(tcase, memory_returns_after_mass_expiry, 2);
+        add_variants(tcase, memory_returns_after_a_large_script, UNIT_COUNT(large_scripts));
         tcase_add_test(tcase, debug_reload_frees_the_old_data_first);
         tcase_add_test(tcase, many_workers_return_their_empty_slabs);
-        tcase_add_loop_test(tcase, without_activedefrag_only_memory_purge_compacts, 0, 2);
+        add_variants(tcase, without_activedefrag_only_memory_purge_compacts, 2);
         suite_add_tcase(suite, tcase);
         tcase = tcase_create("clients");
         tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
-        tcase_add_loop_test(tcase, clients_that_do_not_read_their_pushes_stay_within_the_bound, 0,
-                            UNIT_COUNT(listeners));
-        tcase_add_loop_test(tcase, a_pipeline_waits_for_its_client_if_no_key_can_be_evicted, 0, 2);
-        tcase_add_loop_test(tcase, pipelines_that_are_sent_before_any_reply_is_read_complete, 0, 2);
-        tcase_add_loop_test(tcase,
-                            unfinished_requests_stay_within_the_bound_but_a_single_one_completes, 0,
-                            UNIT_COUNT(request_heads));
+        add_variants(tcase, clients_that_do_not_read_their_pushes_stay_within_the_bound,
+                     UNIT_COUNT(listeners));
+        add_variants(tcase, a_pipeline_waits_for_its_client_if_no_key_can_be_evicted, 2);
+        add_variants(tcase, pipelines_that_are_sent_before_any_reply_is_read_complete, 2);
+        add_variants(tcase, unfinished_requests_stay_within_the_bound_but_a_single_one_completes,
+                     UNIT_COUNT(request_heads));
         tcase_add_test(tcase, only_one_unfinished_transaction_is_spared_among_all_workers);
         suite_add_tcase(suite, tcase);
         tcase = tcase_create("crowds");
         tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
-        tcase_add_loop_test(tcase, writers_do_not_outrun_the_output_of_their_pushes, 0,
-                            UNIT_COUNT(floods));
-        tcase_add_loop_test(tcase, the_pushes_of_one_script_stay_within_the_bound_in_a_cgroup, 0,
-                            UNIT_COUNT(bursts));
+        add_variants(tcase, writers_do_not_outrun_the_output_of_their_pushes, UNIT_COUNT(floods));
+        add_variants(tcase, the_pushes_of_one_script_stay_within_the_bound_in_a_cgroup,
+                     UNIT_COUNT(bursts));
         tcase_add_test(tcase, unread_replies_of_several_workers_stay_within_the_cgroup_limit);
-        tcase_add_loop_test(tcase,
-                            unread_large_replies_stay_within_the_bound_and_delay_no_small_one, 0,
-                            UNIT_COUNT(large_reads));
-        tcase_add_loop_test(tcase, clients_that_read_their_large_replies_all_get_them, 0, 4);
+        add_variants(tcase, unread_large_replies_stay_within_the_bound_and_delay_no_small_one,
+                     UNIT_COUNT(large_reads));
+        add_variants(tcase, clients_that_read_their_large_replies_all_get_them, 4);
         tcase_add_test(tcase, a_slow_reader_has_not_stalled);
         suite_add_tcase(suite, tcase);
         tcase = tcase_create("bursts");
         tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
-        tcase_add_loop_test(tcase, all_receivers_get_a_burst_that_fits_once, 0,
-                            UNIT_COUNT(sources));
-        tcase_add_loop_test(tcase, a_burst_that_does_not_fit_disconnects_its_receivers, 0,
-                            UNIT_COUNT(sources));
+        add_variants(tcase, all_receivers_get_a_burst_that_fits_once, UNIT_COUNT(sources));
+        add_variants(tcase, a_burst_that_does_not_fit_disconnects_its_receivers,
+                     UNIT_COUNT(sources));
         tcase_add_test(tcase, a_large_reply_to_a_subscriber_is_no_part_of_a_burst);
-        tcase_add_loop_test(tcase, too_many_changes_for_bcast_invalidate_everything, 0,
-                            UNIT_COUNT(bcast_options));
+        add_variants(tcase, too_many_changes_for_bcast_invalidate_everything,
+                     UNIT_COUNT(bcast_options));
         suite_add_tcase(suite, tcase);
         tcase = tcase_create("scripts");
         tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
-        tcase_add_loop_test(tcase, a_long_script_with_stalled_receivers_stays_within_the_bound, 0,
-                            UNIT_COUNT(long_scripts));
-        tcase_add_loop_test(tcase, the_log_records_of_a_running_script_evict_no_key, 0,
-                            UNIT_COUNT(logging_scripts));
+        add_variants(tcase, a_long_script_with_stalled_receivers_stays_within_the_bound,
+                     UNIT_COUNT(long_scripts));
+        add_variants(tcase, the_log_records_of_a_running_script_evict_no_key,
+                     UNIT_COUNT(logging_scripts));
     }
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
