@@ -96,8 +96,7 @@ START_TEST(redis_cli_creates_a_cluster) {
         snprintf(command + length, sizeof(command) - length, " 127.0.0.1:%d", nodes[i].port);
     }
     size_t length = strlen(command);
-    snprintf(command + length, sizeof(command) - length,
-             " --cluster-replicas 1 --cluster-yes >/dev/null 2>&1");
+    snprintf(command + length, sizeof(command) - length, " --cluster-replicas 1 --cluster-yes");
     ck_assert_int_eq(system(command), 0);
     expect_agreement(nodes, 6);
     for (size_t i = 0; i < 6; i++) {
