@@ -9,6 +9,11 @@
 struct history history_fork(const struct history *parent) {
     struct history child = {.epoch = parent->epoch + 1};
     random_seed_bytes(child.id, sizeof(child.id));
+    /* INFO shows the first four bytes in hexadecimal, followed by a colon. If that ends in "db0:",
+     * redis-cli takes the node for one with keys, and refuses to add it to a cluster. */
+    if ((child.id[2] & 0x0f) == 0x0d && child.id[3] == 0xb0) {
+        child.id[3] = 0xbf;
+    }
     return child;
 }
 

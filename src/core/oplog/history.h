@@ -28,7 +28,7 @@ struct history_origin {
     bool is_unrelated; /* the data was not what the parent's log makes of it: a copy half done */
 };
 
-/* A child: the next epoch, a random id. */
+/* Returns a child of the history, with the next epoch and a random ID. */
 struct history history_fork(const struct history *parent);
 bool history_equal(const struct history *a, const struct history *b);
 bool history_is_none(const struct history *history);
