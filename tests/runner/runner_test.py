@@ -76,6 +76,11 @@ class Selection(unittest.TestCase):
         self.assertEqual((job.directory, job.environment["TARN_SERVER"]),
                          ("build/test", os.path.abspath("build/thread/tarn-server")))
 
+    def test_quick_runs_only_the_sample_of_a_slow_program(self):
+        rows = manifest.parse("[unit]\nall test - 0 99 99 a_test\ntest test - 0 1 1 a_test few\nall test - 0 1 1 b_test\n")
+        runs, omitted = selection.of_change(rows, ["a_test", "b_test"], 10)
+        self.assertEqual(([run.row.command for run in runs], omitted), ([("a_test", "few"), ("b_test",)], []))
+
     def test_a_row_sets_variables_after_its_program(self):
         rows = manifest.parse("[compat]\nci test - 1 1 1 run ROUNDS=2 --node=a=b all\n")
         [job] = plan.Plan(selection.of_tier(rows, "ci"), 2).tests

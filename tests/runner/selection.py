@@ -6,7 +6,7 @@ import os
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from .manifest import MATRICES, SANITIZERS, Cost, Row
+from .manifest import MATRICES, SANITIZERS, TIERS, Cost, Row
 
 # The stages that contain each test program in its ordinary form.
 PROGRAM_STAGES = ("unit", "integration", "cluster", "fuzz")
@@ -76,6 +76,12 @@ def of_name(rows: list[Row], word: str) -> list[Run]:
     return [Run(row, "test", row.stage) for row in found]
 
 
+def fastest_tier(runs: list[Run]) -> list[Run]:
+    """Keeps the runs of each program's first tier, which is its sample if it has one."""
+    return [run for run in runs if not any(other.row.program == run.row.program and
+                                           TIERS.index(other.row.tier) < TIERS.index(run.row.tier) for other in runs)]
+
+
 def of_change(rows: list[Row], affected: list[str], seconds: float) -> tuple[list[Run], list[str]]:
     """The runs of "quick", and the names that do not fit into the time. `affected` has the nearest tests first."""
     runs = [plain(row) for row in rows if row.stage in ("layers", "links", "format")]
@@ -84,7 +90,7 @@ def of_change(rows: list[Row], affected: list[str], seconds: float) -> tuple[lis
     for index, name in enumerate(affected):
         if seconds <= 0:
             return runs, affected[index:]
-        chosen = of_stage(rows, name) or of_name(rows, name)
+        chosen = of_stage(rows, name) or fastest_tier(of_name(rows, name))
         seconds -= sum(run.row.cost.seconds + 1 for run in chosen)  # Building a program takes about a second.
         runs += chosen
     return runs, []
