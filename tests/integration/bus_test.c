@@ -89,14 +89,15 @@ END_TEST
 
 START_TEST(redis_cli_creates_a_cluster) {
     struct server nodes[6];
-    char command[512] = "redis-cli --cluster create";
+    char command[512] = "said=$(redis-cli --cluster create";
     nodes_start(nodes, 6);
     for (size_t i = 0; i < 6; i++) {
         size_t length = strlen(command);
         snprintf(command + length, sizeof(command) - length, " 127.0.0.1:%d", nodes[i].port);
     }
     size_t length = strlen(command);
-    snprintf(command + length, sizeof(command) - length, " --cluster-replicas 1 --cluster-yes");
+    snprintf(command + length, sizeof(command) - length,
+             " --cluster-replicas 1 --cluster-yes 2>&1) || { echo \"$said\"; exit 1; }");
     ck_assert_int_eq(system(command), 0);
     expect_agreement(nodes, 6);
     for (size_t i = 0; i < 6; i++) {
