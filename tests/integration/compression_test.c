@@ -519,8 +519,8 @@ START_TEST(recovery_gives_up_on_a_value_for_which_compression_cannot_make_room) 
 }
 END_TEST
 
-/* Runs the last two variants, or all with the argument "all". A sanitizer gets only the last. */
-int main(int argc, char **argv) {
+/* Runs all variants, or only the last with a sanitizer. */
+int main(void) {
     const TTest *const tests[] = {
         values_are_compressed_then_spilled_then_evicted_or_refused,
         a_full_cache_keeps_compressing_new_values,
@@ -540,12 +540,11 @@ int main(int argc, char **argv) {
         recovery_gives_up_on_a_value_for_which_compression_cannot_make_room,
     };
     const int count = (int)UNIT_COUNT(variants);
-    const int first = argc > 1 && strcmp(argv[1], "all") == 0 ? 0 : count - 2;
     Suite *suite = suite_create("compression");
     for (size_t i = 0; i < UNIT_COUNT(tests); i++) {
         TCase *tcase = tcase_create(tests[i]->name);
         tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
-        tcase_add_loop_test(tcase, tests[i], server_is_sanitized() ? count - 1 : first, count);
+        tcase_add_loop_test(tcase, tests[i], server_is_sanitized() ? count - 1 : 0, count);
         suite_add_tcase(suite, tcase);
     }
     return unit_run(suite);
