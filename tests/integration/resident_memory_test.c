@@ -865,6 +865,11 @@ int main(int argc, char **argv) {
     } else {
         add_variants(tcase, resident_memory_stays_within_the_bound_while_sizes_change,
                      UNIT_COUNT(drifts));
+        if (is_sample) {
+            /* The last variant makes compaction cross the boundaries of many stores. */
+            tcase_add_loop_test(tcase, resident_memory_stays_within_the_bound_while_sizes_change,
+                                UNIT_COUNT(drifts) - 1, UNIT_COUNT(drifts));
+        }
         add_variants(tcase, deleted_values_do_not_pile_up_in_a_script, 2);
         tcase_add_test(tcase, replicas_and_replay_stay_within_the_bound);
         tcase_add_test(tcase, workers_share_the_buffers_of_a_replay);
