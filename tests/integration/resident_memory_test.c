@@ -93,7 +93,7 @@ static const struct {
     {"--workers 3", "redis.call('HSET', 'hash', i, v)", 900, "redis.call('HDEL', 'hash', i) " SET,
      964},
     {"--workers 1", "redis.call('RPUSH', 'list', v)", 600, "redis.call('LSET', 'list', i, v)", 700},
-    /* Every worker uses every size class. */
+    /* Every worker uses every size class. This row must be last, so that the sample runs it. */
     {"--workers 32", SET_PREFIX, 700, SET_PREFIX, 1400},
 };
 
