@@ -138,6 +138,7 @@ class Server:
         self.start()
 
     def start(self):
+        """Starts the process, and waits until it has loaded its data. Raises StartError if it exits or takes too long."""
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(self.arguments, stdin=subprocess.DEVNULL, stdout=log,
                                             stderr=log, cwd=self.directory, preexec_fn=die_with_parent)
@@ -147,9 +148,14 @@ class Server:
                 break
             try:
                 connection = Connection(self.port, 1.0)
-                is_ready = not connection.command("PING").raw.startswith(b"-LOADING")
+                # Without the password, NOAUTH would hide that the server is loading.
+                if "--requirepass" in self.arguments:
+                    connection.command("AUTH", self.arguments[self.arguments.index("--requirepass") + 1])
+                # INFO comes first, because a PING that gets LOADING would appear in the error statistics.
+                info = connection.command("INFO", "server", "persistence").raw
+                is_ready = b"\r\nloading:1\r\n" not in info and not connection.command("PING").raw.startswith(b"-LOADING")
                 # Another part's server may have been quicker on this port.
-                pid = re.search(rb"\r\nprocess_id:(\d+)\r\n", connection.command("INFO", "server").raw)
+                pid = re.search(rb"\r\nprocess_id:(\d+)\r\n", info)
                 connection.end()
                 if is_ready and (pid is None or int(pid[1]) == self.process.pid):
                     return
