@@ -15,7 +15,6 @@
  */
 #include "base/memory.h"
 #include "core/cluster/member/safety/member_stop.h"
-#include "core/store/features.h"
 #include "tests/simulation/cluster_balancing.h"
 #include "tests/simulation/seeds.h"
 
@@ -292,7 +291,6 @@ static bool run_seed(uint64_t seed, void *totals) {
         struct node *node = &world->nodes[i];
         snprintf(texts[i], sizeof(texts[i]), "tarn-%d:%u", (int)i, node->port);
         list[i] = texts[i];
-        node->features = FEATURES_KNOWN;
         node->memory.options.policy = (enum capacity_policy)(seed % 3);
         node->peers = (struct member_peers_plan){
             .addresses = list, .count = NODES, .copies = COPIES, .may_create = true};

@@ -2,7 +2,6 @@
 
 #include "base/memory.h"
 #include "core/cluster/member/decisions/balance/balancer.h"
-#include "core/store/features.h"
 
 #define RATE_MAX 100000000
 #define COMMIT_PERIOD_MS 200
@@ -17,9 +16,6 @@ struct balancing *balancing_new(struct world *world) {
     world->balance.moves_max = 2;
     world->balance.period_ms = BALANCING_PERIOD_MS;
     world->balance.rate_max = RATE_MAX;
-    for (size_t i = 0; i < world->count; i++) {
-        world->nodes[i].features = FEATURES_MOVES;
-    }
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
         balancing->bytes[slot] = BALANCING_SLOT_BYTES;
     }

@@ -1,7 +1,6 @@
 #include "tests/simulation/cluster_distance.h"
 
 #include "core/cluster/map/map_link.h"
-#include "core/store/features.h"
 
 #define HANDSHAKE_ROUND_TRIPS 4 /* TCP, TLS, authentication, the request for the stream */
 #define WRITES_PER_TURN 16
@@ -197,7 +196,6 @@ void distance_create_cluster(struct world *world, size_t shards) {
     world->follow = distance_follow;
     world->network.keeps_order = true;
     for (size_t i = 0; i < world->count; i++) {
-        world->nodes[i].features = FEATURES_KNOWN;
         world_start(&world->nodes[i]);
     }
     for (size_t i = 0; i < world->count && world->broken == NULL; i++) {

@@ -1,6 +1,14 @@
 #include "tests/simulation/cluster_features.h"
 
+#include "core/store/features.h"
+
 #define WANTS_IN_1000 5
+
+void features_mix(struct world *world) {
+    for (size_t i = 0; i < world->count; i += 3) {
+        world->nodes[i].features = 0;
+    }
+}
 
 static uint16_t used_by(const struct node *node) {
     return member_features(node->member).used;
@@ -32,22 +40,23 @@ void features_turn(struct world *world) {
     }
 }
 
-static size_t users(const struct world *world) {
+/* Returns the number of running nodes whose cluster has agreed on at least this level. */
+static size_t users(const struct world *world, uint16_t level) {
     size_t count = 0;
     for (size_t i = 0; i < world->count; i++) {
-        count += world->nodes[i].member != NULL && used_by(&world->nodes[i]) != 0;
+        count += world->nodes[i].member != NULL && used_by(&world->nodes[i]) >= level;
     }
     return count;
 }
 
 static void upgrade(struct node *node) {
     world_stop(node, false);
-    node->features = 1;
+    node->features = FEATURES_KNOWN;
     node->down_until = node->world->now_ms + 1;
 }
 
 void features_heal(struct world *world) {
-    bool is_used = users(world) > 0;
+    bool is_used = users(world, 1) > 0;
     for (size_t i = 0; i < world->count; i++) {
         if (is_used && world->nodes[i].features == 0) {
             upgrade(&world->nodes[i]);
@@ -68,7 +77,7 @@ void features_rise(struct world *world, uint64_t limit_ms) {
             world_turn(world);
         }
     }
-    while (world->broken == NULL && users(world) < world->count) {
+    while (world->broken == NULL && users(world, FEATURES_KNOWN) < world->count) {
         want(&world->nodes[0]);
         world_turn(world);
         world_that(world, world->now_ms < until, "what all nodes know may be written");

@@ -1,7 +1,6 @@
 #include "tests/simulation/cluster_override.h"
 
 #include "base/memory.h"
-#include "core/store/features.h"
 #include "tests/simulation/cluster_losses.h"
 
 #define AGAIN_MS 500
@@ -67,27 +66,7 @@ static bool agree(const struct world *world, const struct node *with) {
     return do_agree;
 }
 
-/* Restarts one node after the other with the current version, which fences old nodes. */
-static void upgrade_all(struct world *world, uint64_t limit_ms) {
-    for (size_t i = 0; i < world->count && world->broken == NULL; i++) {
-        struct node *node = &world->nodes[i];
-        const uint64_t until = world->now_ms + limit_ms;
-        const uint64_t settled = world->now_ms + AGAIN_MS;
-        world_stop(node, false);
-        node->features = FEATURES_KNOWN;
-        world_start(node);
-        while (world->broken == NULL && (world->now_ms < settled || !agree(world, node) ||
-                                         !all_serve_that_can(world, node->map))) {
-            world_turn(world);
-            world_that(world, world->now_ms < until, "a cluster serves after an upgrade");
-        }
-    }
-}
-
 void override_cluster(struct world *world, uint64_t limit_ms) {
-    if (world->seed % 2 != 0) {
-        upgrade_all(world, limit_ms);
-    }
     await_votes(world, limit_ms);
     if (world->broken != NULL) {
         return;
@@ -257,9 +236,7 @@ void rejoin_cluster(struct world *world, uint64_t limit_ms) {
     size_t count = node->map->shards_count;
     struct kept *kept = memory_alloc_zeroed((count + 1) * sizeof(*kept));
     keep(world, node->map, &group, kept);
-    if (node->features == FEATURES_KNOWN) {
-        check_fence(world, &group);
-    }
+    check_fence(world, &group);
     world->answers[TICKET] = (struct answer){.is_there = false};
     uint64_t until = world->now_ms + 2 * limit_ms;
     while (world->broken == NULL && !is_whole(world, node)) {

@@ -53,7 +53,8 @@
 #define LARGE_SHARDS 10
 #define LARGE_SEEDS_EACH 100 /* one large cluster for so many seeds */
 #define BALANCING_SEEDS_EACH 4
-#define LASTING_RUNS 4 /* for each seed */
+#define MIXED_SEEDS_EACH 4 /* one cluster of two versions for so many seeds */
+#define LASTING_RUNS 4     /* for each seed */
 #define PROGRESS_RUNS 3
 #define BEAT_MS 50
 #define TICKET 1
@@ -481,6 +482,9 @@ static bool run(uint64_t seed, struct figures *figures) {
     world->voters = (uint16_t[]){0, 3, 5}[world_below(world, 3)];
     world->names_no_zones = world_below(world, 2) == 0;
     world->hosts = world->names_no_zones ? 3 : 0;
+    if (seed % MIXED_SEEDS_EACH == 1) {
+        features_mix(world);
+    }
     meet_all(world, primaries);
     form_shards(world, primaries);
     changes_follow(world, 1, &figures->views_ms);
@@ -596,9 +600,6 @@ static void move_under_faults(struct world *world, struct figures *figures) {
 /* The last node joins while slots move. */
 static bool run_moves(uint64_t seed, struct figures *figures) {
     struct world *world = world_new_varied(seed, 5 + seed % (NODES_MAX - 4));
-    for (size_t i = 0; i < world->count; i++) {
-        world->nodes[i].features = FEATURES_KNOWN;
-    }
     world->count--;
     size_t primaries = 2 + world_below(world, 2);
     world->network.keeps_order = true;
@@ -636,9 +637,6 @@ static void faults_before_freeze(struct world *world) {
 
 static bool run_lasting(uint64_t seed, struct figures *figures) {
     struct world *world = world_new_varied(seed, 3 + seed % (NODES_MAX - 2));
-    for (size_t i = 0; i < world->count; i++) {
-        world->nodes[i].features = FEATURES_KNOWN;
-    }
     size_t primaries = 1 + world_below(world, world->count / 3);
     world->network.keeps_order = true;
     world->quorum = (uint16_t[]){1, 2, 2, 3}[world_below(world, 4)];
@@ -664,9 +662,6 @@ static bool run_lasting(uint64_t seed, struct figures *figures) {
 static bool run_progress(uint64_t seed, struct figures *figures) {
     const size_t primaries = 1 + seed % 2;
     struct world *world = world_new_varied(seed, 3 * primaries);
-    for (size_t i = 0; i < world->count; i++) {
-        world->nodes[i].features = FEATURES_KNOWN;
-    }
     world->network.keeps_order = true;
     world->quorum = (uint16_t)(1 + world_below(world, 2));
     world->voters = (uint16_t[]){0, 3}[world_below(world, 2)];

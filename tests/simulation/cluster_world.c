@@ -345,7 +345,7 @@ struct world *world_new(uint64_t seed, size_t count) {
         node->number = i;
         node->weight = world->balance.weight;
         node->port = (uint16_t)(7000 + i);
-        node->features = seed % 2 == 0 || i % 3 != 0;
+        node->features = FEATURES_KNOWN;
         node->clock_base = world_below(world, 100000);
         node->clock_rate = 985 + world_below(world, 31);
         node->simulated = simulated_disk_new(seed + i);

@@ -47,7 +47,7 @@ struct node {
     struct raft_id id;
     struct raft_id group;
     uint64_t starts;
-    uint16_t features;   /* that its version knows: cluster_features.h */
+    uint16_t features;   /* the level of its version; FEATURES_KNOWN unless a test lowers it */
     uint16_t port;       /* changes where it comes back with a new address */
     unsigned subnet;     /* part of its IP address */
     uint64_t clock_rate; /* thousandths of true time */

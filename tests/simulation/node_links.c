@@ -339,7 +339,7 @@ static void link_open(struct node *replica) {
                    .turn = target_turn,
                    .frame = target_frame},
         .slots = &replica->slots,
-        .features = replica->world->has_small_disks ? FEATURES_KNOWN : 0,
+        .features = FEATURES_KNOWN,
         .version = MESSAGE_VERSION,
         .seed = LINK_SEED,
         .now_ms = replica->world->now_ms,

@@ -13,7 +13,6 @@
 #include "core/cluster/member/formats/member_bus.h"
 #include "core/cluster/member/formats/member_file.h"
 #include "core/cluster/member/safety/member_stop.h"
-#include "core/store/features.h"
 #include "tests/simulation/cluster_distance.h"
 #include "tests/simulation/cluster_world.h"
 #include "tests/simulation/seeds.h"
@@ -1343,9 +1342,6 @@ static bool run_world(uint64_t seed, void (*scenario)(struct run *run)) {
     world->shares_config = true;
     world->network.keeps_order = true;
     world->ends_silent_links = true;
-    for (size_t i = 0; i < NODES_MAX; i++) {
-        world->nodes[i].features = FEATURES_KNOWN;
-    }
     for (size_t i = 0; i < sizeof(run.list) / sizeof(*run.list); i++) {
         snprintf(run.texts[i], sizeof(run.texts[i]), "tarn-%d:%u", (int)i,
                  world->nodes[i % NODES_MAX].port);

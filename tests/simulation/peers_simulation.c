@@ -17,7 +17,6 @@
  */
 #include "core/cluster/map/map_peers.h"
 #include "core/cluster/map/map_sites.h"
-#include "core/store/features.h"
 #include "tests/simulation/cluster_distance.h"
 #include "tests/simulation/seeds.h"
 
@@ -532,7 +531,6 @@ static bool run_world(uint64_t seed, struct totals *totals, void (*scenario)(str
     world->network.keeps_order = true;
     world->ends_silent_links = true;
     for (size_t i = 0; i < world->count; i++) {
-        world->nodes[i].features = FEATURES_KNOWN;
         snprintf(run.texts[i], sizeof(run.texts[i]), "tarn-%d:%u", (int)i, world->nodes[i].port);
     }
     scenario(&run);

@@ -13,7 +13,6 @@
  */
 #include "core/cluster/map/placement.h"
 #include "core/cluster/member/safety/member_stop.h"
-#include "core/store/features.h"
 #include "tests/simulation/cluster_world.h"
 #include "tests/simulation/seeds.h"
 
@@ -217,7 +216,6 @@ static bool run_seed(uint64_t seed, void *totals) {
         struct node *node = &world->nodes[i];
         snprintf(texts[i], sizeof(texts[i]), "tarn-%d:%u", (int)i, node->port);
         list[i] = texts[i];
-        node->features = FEATURES_KNOWN;
         node->peers = (struct member_peers_plan){
             .addresses = list, .count = NODES, .copies = COPIES, .may_create = true};
         node->down_until = world->now_ms + 1;

@@ -480,7 +480,6 @@ static bool run_world(uint64_t seed, void (*scenario)(struct run *run), size_t *
     for (size_t i = 0; i < NODES_MAX; i++) {
         snprintf(run.texts[i], sizeof(run.texts[i]), "tarn-%d:%u", (int)i, world->nodes[i].port);
         run.list[i] = run.texts[i];
-        world->nodes[i].features = FEATURES_KNOWN;
     }
     scenario(&run);
     const bool has_passed = world->broken == NULL;

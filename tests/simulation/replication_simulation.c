@@ -23,6 +23,7 @@
 #include "core/replication/digest_rounds.h"
 #include "core/replication/feed.h"
 #include "core/replication/follower.h"
+#include "core/store/features.h"
 #include "core/store/image/cut.h"
 #include "core/store/image/digest.h"
 #include "core/store/image/slot_digest.h"
@@ -959,6 +960,7 @@ static void link_open(struct replica *replica) {
                    .images_end = source_images_end,
                    .digest = source_digest},
         .version = MESSAGE_VERSION,
+        .features = FEATURES_KNOWN,
         .seed = LINK_SEED,
         .now_ms = world->now_ms,
         .compresses = below(world, 2) == 0,
@@ -978,6 +980,7 @@ static void link_open(struct replica *replica) {
         .slots = &replica->slots,
         .node_id = {(unsigned char)(replica - world->replicas)},
         .version = MESSAGE_VERSION,
+        .features = FEATURES_KNOWN,
         .seed = LINK_SEED,
         .now_ms = world->now_ms,
     });

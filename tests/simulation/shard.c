@@ -7,6 +7,7 @@
 #include "core/oplog/divergence.h"
 #include "core/oplog/recovery.h"
 #include "core/store/cold/cold.h"
+#include "core/store/features.h"
 #include "core/store/value.h"
 #include "node/replication/feeding/feeding_step.h"
 #include "tests/simulation/drill.h"
@@ -687,6 +688,7 @@ static void link_open(struct shard_node *replica) {
                    .changed = source_changed,
                    .images_begin = source_images_begin},
         .version = MESSAGE_VERSION,
+        .features = FEATURES_KNOWN,
         .seed = LINK_SEED,
         .now_ms = clock_of(primary_of(replica)),
     });
@@ -703,6 +705,7 @@ static void link_open(struct shard_node *replica) {
                    .frame = target_frame},
         .slots = &replica->slots,
         .version = MESSAGE_VERSION,
+        .features = FEATURES_KNOWN,
         .seed = LINK_SEED,
         .now_ms = clock_of(replica),
     });
