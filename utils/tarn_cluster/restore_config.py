@@ -98,6 +98,9 @@ class ConfigRestore:
                 logs_in = len(self._cluster.nodes) > 1 and not options.get("cluster-secret") if node.is_tarn else has_replicas
             if logs_in and name == (options.get("masteruser") or "default") \
                     and not accepts(rules, options.get("masterauth", "")):
+                if "masterauth" not in options:
+                    return (f"this login cannot read how {node.address} authenticates to other nodes. Specify a user with "
+                            "all permissions with --user")
                 return (f"{node.address} could no longer authenticate to other nodes. First set masteruser and "
                         "masterauth to a login from the backup, or set cluster-secret in a Tarn cluster")
         if name == self._own_user and rules is None:

@@ -55,12 +55,29 @@ static void reply_as_one_server(const struct session *session, struct span name,
     }
 }
 
-/* Adds an option to the reply of CONFIG GET. A provisional login gets no secrets. */
+/* Whether the option lets a client log in as a cluster node, which has all permissions. */
+static bool is_cluster_secret(struct span name) {
+    return span_is(name, "cluster-secret") || span_is(name, "cluster-alternate-secret");
+}
+
+/* Whether CONFIG GET omits the option. A provisional login gets no secrets. A restricted user gets
+ * no cluster secret, and no password with which to read one or to join the cluster. */
+static bool is_withheld(const struct session *session, struct span name) {
+    const struct server *server = session_server(session);
+    if (!config_is_sensitive(server->config, name)) {
+        return false;
+    }
+    return startup_logins_are_provisional(session_node(session)) ||
+           (!session->connection->user->is_unrestricted &&
+            (is_cluster_secret(name) || server->seat != nullptr ||
+             server->options->cluster.secret[0] != '\0'));
+}
+
+/* Adds an option to the reply of CONFIG GET. */
 static void option_found(void *context, struct span name, struct span value) {
     struct listing *listing = context;
     const struct session *session = listing->session;
-    if (startup_logins_are_provisional(session_node(session)) &&
-        config_is_sensitive(session_server(session)->config, name)) {
+    if (is_withheld(session, name)) {
         return;
     }
     reply_bulk(session->reply, name);
@@ -111,12 +128,28 @@ static bool refuse_port_change(struct session *session) {
     return false;
 }
 
+/* A restricted user could log in with a secret of its own choice, and then read the other one.
+ * Returns false, with an error, if such a user sets one. */
+static bool may_set(const struct session *session, const struct span *pairs, size_t count,
+                    struct buffer *error) {
+    for (size_t i = 0; i < count; i++) {
+        const struct span name = pairs[2 * i];
+        if (is_cluster_secret(name) && !session->connection->user->is_unrestricted) {
+            buffer_format(error, "NOPERM Only a user with all permissions can set '%.*s'",
+                          (int)name.length, name.bytes);
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Sets COUNT options on this node, and replies. NOTE is appended to an error. */
 static void set_locally(struct session *session, const struct span *pairs, size_t count,
                         const char *note) {
     struct buffer error = BUFFER_EMPTY;
     ASSERT(node_is_stopped(session_node(session)));
-    if (config_set(session_server(session)->config, pairs, count, is_local(session), &error)) {
+    if (may_set(session, pairs, count, &error) &&
+        config_set(session_server(session)->config, pairs, count, is_local(session), &error)) {
         bool names_requirepass = false;
         for (size_t i = 0; i < count; i++) {
             names_requirepass |= span_is(pairs[2 * i], "requirepass");
