@@ -393,18 +393,21 @@ START_TEST(protected_mode_refuses_the_name_of_a_stranger) {
     ck_assert_int_eq(ask(watched.port, stranger), 403);
     ck_assert_int_eq(ask(watched.port, "GET /metrics HTTP/1.1\r\nHost: [::1]:80\r\n\r\n"), 200);
     EXPECT(watched.client, "+OK", "CONFIG SET protected-mode no");
-    ck_assert_int_eq(ask(watched.port, stranger), 200);
+    ck_assert_int_eq(ask(watched.port, stranger), 403);
     watched_stop(&watched);
 }
 END_TEST
+
+static long ask_at(int port, const char *path, const char *host) {
+    return ask(port, tls_format("GET %s HTTP/1.1\r\nHost: %s\r\n\r\n", path, host).text);
+}
 
 /* The status of each route under this host name, which must be the same for all. */
 static long ask_under(int port, const char *host) {
     static const char *const paths[] = {"/", "/data", "/health/alive", "/metrics"};
     long statuses[UNIT_COUNT(paths)];
     for (size_t i = 0; i < UNIT_COUNT(paths); i++) {
-        statuses[i] =
-            ask(port, tls_format("GET %s HTTP/1.1\r\nHost: %s\r\n\r\n", paths[i], host).text);
+        statuses[i] = ask_at(port, paths[i], host);
         ck_assert_msg((statuses[i] == 403) == (statuses[0] == 403), "%s differs", paths[i]);
     }
     return statuses[0];
@@ -417,8 +420,6 @@ START_TEST(metrics_hosts_limits_the_names_of_all_routes) {
                                           "xtarn.example",    "nodes.example",
                                           "xnodes.example",   "10.1.2.3.stranger.example"};
     struct watched watched = watched_start(_i, "--protected-mode no");
-    server_expect_log(&watched.server, "Set metrics-hosts");
-    ck_assert_int_eq(ask_under(watched.port, refused[0]), 200);
     freeReplyObject(redisCommand(watched.client, "CONFIG SET metrics-hosts %s",
                                  "tarn.example *.nodes.example"));
     for (size_t i = 0; i < UNIT_COUNT(taken); i++) {
@@ -435,15 +436,30 @@ START_TEST(metrics_hosts_limits_the_names_of_all_routes) {
 }
 END_TEST
 
-START_TEST(the_log_advises_metrics_hosts_when_the_password_goes) {
-    struct watched watched = watched_start(_i, NULL);
+START_TEST(a_request_without_a_password_needs_a_known_or_private_name) {
+    static const char *const taken[] = {"tarn:9121",     "tarn.shop.svc.cluster.local.",
+                                        "tarn.shop.svc", "host.docker.internal",
+                                        "10.1.2.3",      "node.example"};
+    static const char *const refused[] = {"stranger.example", "tarn.local.example",
+                                          "x.notlocal",       "10.1.2.3.example",
+                                          "a.node.example",   "localhost.example"};
+    static const char *const stranger = "GET /data HTTP/1.1\r\nHost: stranger.example\r\n%s\r\n";
+    struct watched watched = watched_start(_i, "--protected-mode no");
+    EXPECT(watched.client, "+OK", "CONFIG SET cluster-announce-hostname node.example");
+    for (size_t i = 0; i < UNIT_COUNT(taken); i++) {
+        ck_assert_msg(ask_under(watched.port, taken[i]) == 200, "%s is refused", taken[i]);
+        ck_assert_int_eq(ask_at(watched.port, "/", refused[i]), 403);
+        ck_assert_int_eq(ask_at(watched.port, "/data", refused[i]), 403);
+        ck_assert_int_eq(ask_at(watched.port, "/metrics", refused[i]), 403);
+        ck_assert_int_eq(ask_at(watched.port, "/health/alive", refused[i]), 200);
+    }
+    EXPECT(watched.client, "+OK", "ACL SETUSER open on nopass +info");
     EXPECT(watched.client, "+OK", "CONFIG SET requirepass secret");
-    EXPECT(watched.client, "+OK", "CONFIG SET protected-mode no");
-    char *log = server_log(&watched.server);
-    ck_assert_ptr_null(strstr(log, "metrics-hosts"));
-    free(log);
-    EXPECT(watched.client, "+OK", "ACL SETUSER default nopass");
-    server_expect_log(&watched.server, "Set metrics-hosts");
+    const char *as_default = "Authorization: Basic ZGVmYXVsdDpzZWNyZXQ=\r\n";
+    const char *as_open = "Authorization: Basic b3Blbjp4\r\n";
+    ck_assert_int_eq(ask(watched.port, tls_format(stranger, "").text), 401);
+    ck_assert_int_eq(ask(watched.port, tls_format(stranger, as_default).text), 200);
+    ck_assert_int_eq(ask(watched.port, tls_format(stranger, as_open).text), 403);
     watched_stop(&watched);
 }
 END_TEST
@@ -630,7 +646,7 @@ int main(void) {
         a_hot_key_is_named_as_text_and_only_to_its_readers,
         protected_mode_refuses_the_name_of_a_stranger,
         metrics_hosts_limits_the_names_of_all_routes,
-        the_log_advises_metrics_hosts_when_the_password_goes,
+        a_request_without_a_password_needs_a_known_or_private_name,
         bind_and_protected_mode_hold_as_for_clients,
         tls_is_spoken_at_the_same_port_and_needed_if_clients_need_it,
         only_a_first_line_from_an_allowed_address_is_a_scrape,

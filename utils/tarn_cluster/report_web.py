@@ -33,8 +33,10 @@ def _fetch(address: Address, access: Access) -> List[WebReport]:
         connection.connect()
         if access.tls:
             connection.sock = access.tls.wrap(connection.sock, address.host)
-        connection.request("GET", f"/data?samples={SAMPLES}",
-                           headers={"Authorization": f"Basic {login}"} if access.user or access.password else {})
+        headers = {"Host": "localhost"}     # The server refuses names that it does not know.
+        if access.user or access.password:
+            headers["Authorization"] = f"Basic {login}"
+        connection.request("GET", f"/data?samples={SAMPLES}", headers=headers)
         response = connection.getresponse()
         if response.status != http.client.OK:
             raise NodeError(f"the web UI returned HTTP {response.status}")

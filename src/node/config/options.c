@@ -457,9 +457,9 @@ static const struct option rows[] = {
         .settle = settle_hosts,
         .default_text = "",
         .help = "Host names allowed in URLs of the web UI and /metrics, such as tarn.example.com "
-                "or *.example.com. An empty list allows any name. IP addresses, localhost and this "
-                "machine's name are always allowed. This protects a server without a password "
-                "against DNS rebinding.",
+                "or *.example.com. IP addresses, localhost and this machine's name are always "
+                "allowed. If the list is empty, a server with a password allows any name. One "
+                "without a password refuses unknown public names, which prevents DNS rebinding.",
     },
     {
         .name = "protected-mode",

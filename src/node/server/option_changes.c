@@ -263,6 +263,11 @@ static bool change_cluster(void *context, struct buffer *error) {
     return true;
 }
 
+/* The web port accepts the announced names in the Host header. */
+static bool change_announced_host(void *context, struct buffer *error) {
+    return change_cluster(context, error) && change_web(context, error);
+}
+
 /* Applies cluster-site, unless it would rename a site or move a node that the home site needs. */
 static bool change_site(void *context, struct buffer *error) {
     const struct server *server = context;
@@ -389,7 +394,7 @@ static const struct {
     {"cluster-alternate-secret", change_cluster},
     {"cluster-allow-unauthenticated-nodes", change_cluster},
     {"cluster-link-sendbuf-limit", change_cluster},
-    {"cluster-announce-ip", change_cluster},
+    {"cluster-announce-ip", change_announced_host},
     {"cluster-announce-port", change_cluster},
     {"cluster-announce-tls-port", change_cluster},
     {"cluster-announce-bus-port", change_cluster},
@@ -399,7 +404,7 @@ static const struct {
     {"cluster-announce-sentinel-tls-port", change_cluster},
     {"cluster-announce-sentinel-replica-port", change_cluster},
     {"cluster-announce-sentinel-replica-tls-port", change_cluster},
-    {"cluster-announce-hostname", change_cluster},
+    {"cluster-announce-hostname", change_announced_host},
     {"cluster-announce-human-nodename", change_cluster},
     {"availability-zone", change_cluster},
     {"cluster-site", change_site},

@@ -71,6 +71,11 @@ class Templates(unittest.TestCase):
                               "cluster-standalone-scope cluster", "cluster-standalone-replica-reads no"}, self.options(found))
         self.assertEqual(found["StatefulSet/tarn"], self.render()["StatefulSet/tarn"], "each upgrade would restart pods")
 
+    def test_the_web_port_answers_to_the_names_of_the_release(self) -> None:
+        found = self.render("--namespace", "shop", "--set", "auth.enabled=false,metrics.hosts={tarn.example.com}")
+        hosts = next(line for line in self.options(found) if line.startswith("metrics-hosts ")).replace('"', "").split()
+        self.assertLessEqual({"tarn-headless.shop", "*.tarn-headless.shop.svc.cluster.local", "tarn.example.com"}, set(hosts))
+
     def test_a_cache_can_have_relaxed_order_and_replica_reads(self) -> None:
         found = self.render("--set", "shardedDatabases=1,relaxedOrder=true,replicaReads.enabled=true")
         self.assertLessEqual({"cluster-sharded-databases 1", "cluster-relaxed yes", "cluster-standalone-replica-reads yes",

@@ -134,6 +134,9 @@ service:
 metrics:
   # Expose port 9121 on the headless Service. No exporter is needed.
   enabled: true
+  # Host names under which port 9121 answers, such as that of an Ingress. IP addresses and the names of this
+  # release's Services and pods always work.
+  hosts: []
   serviceMonitor:
     enabled: false
     interval: 30s

@@ -49,8 +49,6 @@ struct web {
     int64_t port;        /* of the listeners */
     struct buffer bind;  /* likewise */
     int64_t denials_max; /* acllog-max-len */
-    bool takes_any_host; /* neither protected mode nor metrics-hosts limits the header Host */
-    bool has_advised;    /* the log has told of that, and no password was set since */
     struct loop_timer period;
     bool is_survey_due;
     int64_t survey_began_ms;
@@ -73,26 +71,13 @@ static void acceptable(void *context, unsigned events) {
     }
 }
 
-/* Logs a warning when the page becomes open to DNS rebinding. ACL SETUSER may cause that, too. */
-static void advise_on_hosts(struct web *web) {
-    const bool is_exposed = web->port != 0 && web->takes_any_host && web_is_open(web->server);
-    if (is_exposed && !web->has_advised) {
-        log_warning("The web UI on metrics-port requires no password and accepts any host name. A "
-                    "malicious website could read keys and values through the browser of anyone "
-                    "who can reach this port (DNS rebinding). Set metrics-hosts to the names that "
-                    "you use, or set a password.");
-    }
-    web->has_advised = is_exposed;
-}
-
-/* Listens again, asks for a survey, looks at the password, and measures the free disk space. */
+/* Listens again, asks for a survey, and measures the free disk space. */
 static void period_is_over(void *context) {
     struct web *web = context;
     for (int i = 0; i < web->listeners_count; i++) {
         loop_watch_change(web->loop, &web->listeners[i].watch, LOOP_READ);
     }
     web->is_survey_due |= web->port != 0;
-    advise_on_hosts(web);
     const struct disk_space space = web_disk_space(web);
     disk_trend_add(&web->disk_trend, clock_monotonic_us() / US_PER_MS,
                    saving_free_bytes(atomic_load(&web->server->saving), space.free_bytes));
@@ -351,9 +336,6 @@ static bool configure(struct web *web, const struct options *options) {
     web->denials_max = options->worker.acllog_max_len;
     exchanges_configure(web->exchanges, options);
     const bool listens = follow_listeners(web, &options->server);
-    web->takes_any_host =
-        !options->server.protected_mode && options->server.metrics_hosts.count == 0;
-    advise_on_hosts(web);
     return start_thread(web) && listens;
 }
 

@@ -3,11 +3,24 @@
 #include "base/io/address_range.h"
 #include "base/io/tls/tls_transport.h"
 #include "core/access/permit.h"
+#include "core/cluster/member/formats/peer_address.h"
 #include "node/server/web/web.h"
 #include "node/worker/access/startup_logins.h"
 
 #include <limits.h>
 #include <unistd.h>
+
+/* Lists the names that this node announces, and those of its cluster-peers. */
+static void list_own_hosts(const struct options *options, struct buffer *hosts) {
+    buffer_format(hosts, "%s %s ", options->cluster.announce_hostname,
+                  options->cluster.announce_ip);
+    for (size_t i = 0; i < options->cluster.peers.count; i++) {
+        struct peer_address peer;
+        if (peer_address_parse(span_of_string(options->cluster.peers.items[i]), &peer) == nullptr) {
+            buffer_format(hosts, "%s ", peer.host);
+        }
+    }
+}
 
 struct web_policy web_policy_of(struct server *server, const struct options *options) {
     struct web_policy policy = {
@@ -20,14 +33,17 @@ struct web_policy web_policy_of(struct server *server, const struct options *opt
     for (size_t i = 0; i < options->server.metrics_hosts.count; i++) {
         buffer_format(&policy.hosts, "%s ", options->server.metrics_hosts.items[i]);
     }
+    list_own_hosts(options, &policy.own_hosts);
     return policy;
 }
 
 void web_policy_free(struct web_policy *policy) {
     buffer_free(&policy->hosts);
+    buffer_free(&policy->own_hosts);
 }
 
-bool web_is_open(struct server *server) {
+/* Whether the default user needs no password. */
+static bool web_is_open(struct server *server) {
     mutex_lock(&server->users_mutex);
     const bool needs_login = users_need_login(&node_state(&server->node)->users);
     mutex_unlock(&server->users_mutex);
@@ -83,9 +99,8 @@ static struct span without_last_dot(struct span name) {
     return name;
 }
 
-/* Whether metrics-hosts has the name. "*.example.com" stands for all names below example.com. */
-static bool is_listed(const struct web_policy *policy, struct span host) {
-    struct span rest = buffer_span(&policy->hosts);
+/* Whether the list has the name. "*.example.com" stands for all names below example.com. */
+static bool is_listed(struct span rest, struct span host) {
     host = without_last_dot(host);
     for (struct span name; rest.length != 0 && span_take_until(&rest, ' ', &name);) {
         struct span compared = host;
@@ -101,6 +116,18 @@ static bool is_listed(const struct web_policy *policy, struct span host) {
     return false;
 }
 
+/* Whether the name is outside public DNS, so that no website can have it. Compose and Kubernetes
+ * give such names to their services. */
+static bool is_private(struct span host) {
+    host = without_last_dot(host);
+    return memchr(host.bytes, '.', host.length) == nullptr ||
+           is_listed(span_of_string("*.localhost *.local *.internal *.home.arpa *.svc "), host);
+}
+
+static bool is_known(const struct web_policy *policy, struct span host) {
+    return names_this_machine(host) || is_listed(buffer_span(&policy->hosts), host);
+}
+
 /* Why protected mode or metrics-hosts refuses the request, or NULL. */
 static const char *protection_against(const struct web_policy *policy, int fd, struct span host) {
     const bool is_protected = policy->is_protected && web_is_open(policy->server);
@@ -108,7 +135,7 @@ static const char *protection_against(const struct web_policy *policy, int fd, s
         return "Protected mode: no password is set, so only local requests are accepted. Set a "
                "password (requirepass), or disable protected-mode.";
     }
-    if (names_this_machine(host) || is_listed(policy, host)) {
+    if (is_known(policy, host)) {
         return NULL;
     }
     if (policy->hosts.length != 0) {
@@ -121,6 +148,17 @@ static const char *protection_against(const struct web_policy *policy, int fd, s
                "metrics-hosts.";
     }
     return NULL;
+}
+
+/* Whether a website could have sent the request through a visitor's browser. USER is nullptr if
+ * the login has failed. */
+static bool may_be_rebound(const struct web_policy *policy, const struct http_request *request,
+                           const struct user *user) {
+    const bool lacks_password =
+        web_is_open(policy->server) ||
+        (user != nullptr && user->has_no_password && request->authorization.bytes != nullptr);
+    return lacks_password && !is_known(policy, request->host) && !is_private(request->host) &&
+           !is_listed(buffer_span(&policy->own_hosts), request->host);
 }
 
 enum http_status web_admit_public(const struct web_policy *policy,
@@ -179,6 +217,12 @@ enum http_status web_login(struct web_login *login, const struct web_policy *pol
     /* Read before the user is copied, because the cluster's users may arrive in between. */
     const bool is_provisional = startup_logins_are_provisional(&policy->server->node);
     const bool is_found = find_user(login, policy, transport, request->authorization);
+    if (may_be_rebound(policy, request, is_found ? login->user : nullptr)) {
+        request->error = "Without a password, this host name is refused to prevent DNS rebinding. "
+                         "Add it to the option metrics-hosts, use an IP address, or set a "
+                         "password.";
+        return HTTP_FORBIDDEN;
+    }
     /* As with AUTH, the default user may inspect a waiting node. A failed login there gets 401, so
      * that a browser asks for the password. */
     const bool may_inspect = node_has_flag(&policy->server->node, NODE_LACKS_USERS) &&

@@ -2,8 +2,9 @@
  *
  *  1. If the clients have only a TLS port, HTTP needs TLS, too.
  *  2. In protected mode, and while the default user needs no password, only this machine may ask.
- *  3. With metrics-hosts, or under rule 2, the header Host must have a listed name, or one that no
- *     stranger controls. This holds for every route: /metrics has names of keys, too.
+ *  3. With metrics-hosts, or under rule 2, the header Host must have a listed name, an IP address
+ *     or a name of this machine. This holds for every route. Otherwise, a request without a
+ *     password may also use a name that public DNS cannot resolve, and a health check any name.
  *  4. The user is the one of the header Authorization, else the one of the client's certificate,
  *     else the default user if that needs no password.
  *  5. The user must be allowed to run INFO.
@@ -24,7 +25,8 @@ struct web_policy {
     bool has_tls;
     bool needs_tls;
     enum tls_user_field user_field;
-    struct buffer hosts; /* metrics-hosts, with a blank behind each name */
+    struct buffer hosts;     /* metrics-hosts, with a blank behind each name */
+    struct buffer own_hosts; /* likewise, the names that the options give to nodes */
 };
 struct web_policy web_policy_of(struct server *server, const struct options *options);
 /* A zeroed policy may be freed. */
@@ -44,8 +46,6 @@ void web_login_free(struct web_login *login);
 enum http_status web_admit_public(const struct web_policy *policy,
                                   const struct transport *transport, struct http_request *request);
 
-/* Whether the default user needs no password. */
-bool web_is_open(struct server *server);
 /* A copy of the enabled user with this name, or NULL. The caller frees it with user_free(). */
 struct user *web_copy_user(struct server *server, struct span name);
 /* Whether the user's rules allow the command with this full name, such as "slowlog|get". A user

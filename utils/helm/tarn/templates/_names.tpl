@@ -41,6 +41,17 @@
 {{ include "tarn.fullname" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/* The names under which port 9121 answers, besides IP addresses: the Services and the pods, with each DNS suffix. */}}
+{{- define "tarn.webHosts" -}}
+{{- $name := include "tarn.fullname" . }}
+{{- $namespace := print "." .Release.Namespace }}
+{{- $hosts := list }}
+{{- range list $name (print $name "-headless") (print "*." $name "-headless") }}
+{{- $hosts = concat $hosts (list . (print . $namespace) (print . $namespace ".svc") (print . $namespace ".svc." $.Values.clusterDomain)) }}
+{{- end }}
+{{- concat $hosts (.Values.metrics.hosts | default list) | join " " }}
+{{- end }}
+
 {{/* Selects all pods of the release, including those of Jobs. */}}
 {{- define "tarn.releaseSelector" -}}
 app.kubernetes.io/name: {{ include "tarn.name" . | quote }}
