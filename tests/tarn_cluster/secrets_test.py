@@ -1,6 +1,8 @@
 """Passwords stay out of MONITOR, SLOWLOG, the WAL and the output of the tools, and files with their hashes are private.
+Restricted users cannot obtain the cluster secret, and without one, a new node needs the password.
 The tools accept URLs, Unix sockets and standalone ports."""
 
+import hashlib
 import io
 import socket
 import subprocess
@@ -14,7 +16,7 @@ from advice import eventually
 from compat.server import port_pick
 from tarn_cluster import main, move_from_redis
 from tarn_cluster.endpoint import Endpoint, parse_endpoint
-from tarn_cluster.link import Access, Address, Link
+from tarn_cluster.link import Access, Address, Link, NodeError
 
 SECRET = b"sesame"
 
@@ -51,6 +53,26 @@ class Secrets(advice.Scenarios):
             with self.subTest(name):
                 self.assertEqual((text.count(SECRET), b"(redacted)" in text), (0, True))
 
+    def test_only_a_user_with_all_permissions_obtains_the_cluster_secret(self) -> None:
+        self.use_password("sesame-0")
+        ports = [port_pick(), port_pick()]
+        for port in ports:
+            self.start(f"cluster-standalone-port {port}", "cluster-secret sesame-1", "cluster-alternate-secret sesame-2",
+                       "requirepass sesame-0", "masterauth sesame-0", "user app on >app ~* &* +@all -flushall")
+        node = self.create(2, shards=2)[0]
+        self.assertLessEqual({b"sesame-0", b"sesame-1", b"sesame-2"}, set(node.ask("CONFIG", "GET", "*")))
+        for address in node.address, Address("127.0.0.1", ports[0]):
+            with closing(Link(address, Access(user="app", password="app"))) as link:
+                eventually(lambda link=link: link.ask("DBSIZE"))
+                shown = repr(link.ask_each([
+                    ("CONFIG", "GET", "*"), ("CONFIG", "GET", "CLUSTER-SECRET", "*secre[t]"), ("CONFIG", "OVERRIDES", "ALL"),
+                    ("CONFIG", "PENDING"), ("INFO", "everything"),
+                    ("MULTI",), ("SET", "a", 1), ("SET", "b", 1), ("CONFIG", "GET", "*"), ("EXEC",)]))
+                self.assertEqual(("maxmemory" in shown, "sesame" in shown), (True, False))
+                for name in "cluster-secret", "Cluster-Alternate-Secret":
+                    self.assertRaisesRegex(NodeError, "all permissions", link.ask, "CONFIG", "SET", name, "chosen")
+        self.assertNotIn("chosen", repr([each.ask("CONFIG", "GET", "*") for each in self.machines]))
+
     def test_files_with_credentials_are_private(self) -> None:
         users = Path(self.folder, "users.acl")
         users.touch()
@@ -72,6 +94,51 @@ class Secrets(advice.Scenarios):
         self.assertNotIn("without TLS", node.log())
         node.ask("CONFIG", "SET", "port", 0)
         eventually(lambda: "Move its clients to cluster-standalone-tls-port" in node.log())
+
+
+class Admission(advice.Scenarios):
+    """Clusters with a password and no cluster-secret."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.config = ('cluster-secret ""', "user app on >app ~* &* +@all -@dangerous")
+        self.use_password("sesame")
+
+    def start_with(self, password: str, *config: str) -> advice.Machine:
+        self.use_password(password)
+        return self.start(f'requirepass "{password}"', *config)
+
+    def meet(self, node: advice.Machine, password: str, other: advice.Machine) -> None:
+        with closing(Link(node.address, Access(password=password), advice.PATIENCE_SECONDS)) as link:
+            link.ask("CLUSTER", "MEET", "127.0.0.1", other.address.port)
+
+    def test_a_new_node_needs_the_password(self) -> None:
+        member = self.start_with("sesame")
+        member.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        for password, config in ("", ()), ("wrong", ("masterauth wrong",)), ("", ("masteruser app", "masterauth app")):
+            stranger = self.start_with(password, *config)
+            self.assertRaisesRegex(NodeError, "Node authentication failed", self.meet, stranger, password, member)
+            self.assertRaisesRegex(NodeError, "Node authentication failed", self.meet, member, "sesame", stranger)
+            stranger.kill()
+        self.meet(self.start_with("", "masterauth sesame"), "", member)
+        self.meet(self.start_with("outdated", "masterauth sesame"), "outdated", member)
+        self.use_password("sesame")
+        eventually(lambda: len(member.ask("CLUSTER", "NODES").splitlines()) == 3)
+
+    def test_members_stay_connected_after_password_changes_and_a_removed_node_stays_out(self) -> None:
+        nodes = [self.start(f"user default on #{hashlib.sha256(SECRET).hexdigest()} ~* &* +@all") for _ in range(3)]
+        subprocess.run(["redis-cli", "--cluster", "create", *map(str, nodes), "--cluster-yes"], check=True, capture_output=True)
+        new = self.start("requirepass sesame")
+        subprocess.run(["redis-cli", "--cluster", "add-node", str(new), str(nodes[0])], check=True, capture_output=True)
+        eventually(self._is_one_cluster)
+        for node in nodes:
+            node.ask("CONFIG", "SET", "requirepass", f"of-{node}")
+            node.access = Access(password=f"of-{node}")
+        new.start()
+        eventually(lambda: new.info("tarn_cluster_links") == "3")
+        nodes[0].ask("CLUSTER", "FORGET", new.row().id)
+        eventually(lambda: len(new.ask("CLUSTER", "NODES").splitlines()) == 1)
+        self.assertRaisesRegex(NodeError, "Node authentication failed", self.meet, new, "sesame", nodes[0])
 
 
 class Endpoints(advice.Scenarios):

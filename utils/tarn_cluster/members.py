@@ -393,7 +393,13 @@ def _meet(link: Link, nodes: Sequence[Newcomer]) -> None:
             if node.row.id not in known and now >= told.get(node.row.id, now):
                 told[node.row.id] = now + MEET_SECONDS
                 address = node.place.address
-                link.ask("CLUSTER", "MEET", ip_address(address), address.port, node.row.bus_port)
+                try:
+                    link.ask("CLUSTER", "MEET", ip_address(address), address.port, node.row.bus_port)
+                except NodeError as error:
+                    if "Node authentication failed" not in str(error):
+                        raise
+                    # A member that runs 0.5.0 cannot log in, so a new node trusts it only if it connects itself.
+                    node.link.ask("CLUSTER", "MEET", ip_address(link.address), link.address.port, own_row(link).bus_port)
         return all(node.row.id in known for node in nodes)
     wait_until(f"{link.address} is connected to the new nodes", have_met)
 

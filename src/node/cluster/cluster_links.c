@@ -34,6 +34,8 @@
 #define NO_SECRET                                                                                  \
     "the peer is on another host and no cluster-secret is set (see also "                          \
     "cluster-allow-unauthenticated-nodes)"
+#define NO_LOGIN                                                                                   \
+    "authentication failed: without a cluster-secret, a new node needs the cluster's password"
 
 struct link {
     struct list list;   /* in cluster_links.all */
@@ -45,6 +47,9 @@ struct link {
     struct bus_link *bus;
     bool is_connector;
     bool is_connecting;
+    bool has_secret;
+    bool is_admitted; /* its handshake is complete, and so is the login if one is required */
+    struct bus_login login;
     bool is_up;            /* it is the one link to its peer */
     struct raft_id wanted; /* of a connector ... */
     bool is_sure;          /* ... whose process is gone if this address refuses */
@@ -75,6 +80,7 @@ struct cluster_links {
     bool has_withdrawn;
     struct cluster_links_outlet outlet;
     struct cluster_links_settings settings;
+    struct bus_passwords passwords;
     uint64_t peer_ping_ms; /* the ping interval that the peers need; 0: unknown */
     uint64_t now_ms;
     struct cluster_listeners listeners;
@@ -246,6 +252,7 @@ static void bus_begin(struct link *link) {
         .secret = span_of_string(links->settings.secret),
         .alternate_secret = span_of_string(links->settings.alternate_secret),
     };
+    link->has_secret = plan.secret.length != 0;
     random_seed_bytes(plan.nonce, sizeof(plan.nonce));
     network_set_no_delay(link->stream.transport.fd);
     network_set_keepalive(link->stream.transport.fd, KEEPALIVE_SECONDS);
@@ -253,7 +260,7 @@ static void bus_begin(struct link *link) {
 }
 
 static bool is_proving(const struct link *link) {
-    return link->bus == NULL || !bus_link_is_proved(link->bus);
+    return !link->is_admitted;
 }
 
 static void link_free(struct link *link) {
@@ -511,7 +518,7 @@ static bool refuse_duplicate(struct link *old, struct link *young) {
 /* Adopts an authenticated link, unless the node already has one that takes precedence. */
 static void link_proved(struct link *link) {
     struct cluster_links *links = link->links;
-    link->peer = *bus_link_peer(link->bus);
+    link->is_admitted = true;
     char own_ip[NETWORK_ADDRESS_BYTES];
     if (network_outward_host(link->stream.transport.fd, own_ip)) {
         links->outlet.outward(links->outlet.context, own_ip);
@@ -552,6 +559,112 @@ static void link_proved(struct link *link) {
                      link->is_connector ? link->port : 0);
 }
 
+/* ---- logins ---- */
+
+static struct bus_login_context login_context(const struct link *link) {
+    const struct cluster_links *links = link->links;
+    return (struct bus_login_context){
+        .link = link->bus,
+        .passwords = &links->passwords,
+        .membership = links->outlet.membership(links->outlet.context, &link->peer),
+        .is_connector = link->is_connector,
+    };
+}
+
+static void login_send(struct link *link) {
+    const struct bus_login_context context = login_context(link);
+    struct buffer body = BUFFER_EMPTY;
+    bus_login_write(&context, &body);
+    bus_link_send(link->bus, BUS_PING, buffer_span(&body), &link->stream.out);
+    buffer_free(&body);
+}
+
+/* Ends a link whose login has failed at either end. */
+static void login_fail(struct link *link) {
+    struct cluster_links *links = link->links;
+    char name[NETWORK_ADDRESS_BYTES];
+    tell_refusal(links, link->is_connector, name_of(link, name), NO_LOGIN);
+    link_end(link, "", false);
+    if (link->is_connector) {
+        links->outlet.denied(links->outlet.context, link->ip, link->port);
+    }
+}
+
+/* Whether both ends close this link at once, because it leads to this node or to a process whose
+ * link stays. The peer may then send no login. */
+static bool is_redundant(const struct link *link) {
+    const struct link *old = find(link->links, &link->peer);
+    return raft_id_equal(&link->peer, &link->links->self) ||
+           (old != nullptr && old->duplicate.process == bus_link_peer_process(link->bus) &&
+            stays(old, link));
+}
+
+/* Adopts a link after its handshake, unless the peer must log in first. */
+static void login_begin(struct link *link) {
+    link->peer = *bus_link_peer(link->bus);
+    link->login.grant = link->has_secret ? BUS_GRANT_TRUSTED : BUS_GRANT_MEMBER;
+    const bool is_required = !link->has_secret && link->links->passwords.is_required;
+    if (!link->has_secret && (link->is_connector || !is_required)) {
+        login_send(link);
+    }
+    if (!is_required || (link->is_connector && is_redundant(link))) {
+        link_proved(link);
+    }
+}
+
+/* Takes a frame from a peer that must still log in. */
+static void login_continue(struct link *link, const struct bus_frame *frame) {
+    const struct bus_login_context context = login_context(link);
+    const enum bus_verdict verdict = bus_login_take(&link->login, &context, frame);
+    if (verdict == BUS_LOGIN_ADMITTED) {
+        if (!link->is_connector) {
+            login_send(link);
+        }
+        link_proved(link);
+    } else if (verdict == BUS_LOGIN_DENIED) {
+        struct buffer refusal = BUFFER_EMPTY;
+        bus_login_write_refusal(&refusal);
+        bus_link_send(link->bus, BUS_PING, span_of_string(BUS_PING_DENIED), &link->stream.out);
+        bus_link_send(link->bus, BUS_MEMBER, buffer_span(&refusal), &link->stream.out);
+        buffer_free(&refusal);
+        login_fail(link);
+    }
+    stream_flush(&link->stream); /* The link may be closed before the next flush. */
+}
+
+/* Applies the rules of the login to a frame. Returns whether the frame may be passed on. */
+static bool login_passes(struct link *link, const struct bus_frame *frame) {
+    if (frame->kind == BUS_PING && span_is(frame->body, BUS_PING_DENIED)) {
+        login_fail(link);
+    } else if (!link->is_admitted) {
+        login_continue(link, frame);
+    } else if (bus_login_doubts(&link->login, &link->links->passwords, frame)) {
+        const struct bus_login_context context = login_context(link);
+        if (!bus_login_permits(&link->login, &context, frame)) {
+            link_end(link, "", false); /* The peer must log in on a new link. */
+        }
+    }
+    return link->is_admitted && !link->is_ending;
+}
+
+void cluster_links_set_passwords(struct cluster_links *links,
+                                 const struct bus_passwords *passwords) {
+    const struct bus_passwords *old = &links->passwords;
+    if (old->is_required == passwords->is_required &&
+        memcmp(&old->own, &passwords->own, sizeof(old->own)) == 0 &&
+        memcmp(old->keys, passwords->keys, sizeof(old->keys)) == 0) {
+        return;
+    }
+    links->passwords = *passwords;
+    for (size_t i = 0; i < links->up_count; i++) {
+        struct link *link = links->up[i];
+        const struct bus_login_context context = login_context(link);
+        if (!bus_login_review(&link->login, &context)) {
+            link_end(link, "", false);
+        }
+    }
+}
+
 /* ---- bytes ---- */
 
 /* Counts a received frame and passes it on, or gives a ping to the link trials. */
@@ -589,12 +702,14 @@ static void link_drain(struct link *link) {
         case BUS_NOTHING:
             return;
         case BUS_PROVED:
-            link_proved(link);
+            login_begin(link);
             stream_flush(
                 &link->stream); /* before it is closed, perhaps: the other end decides too */
             break;
         case BUS_FRAME:
-            link_frame(link, &frame);
+            if (login_passes(link, &frame)) {
+                link_frame(link, &frame);
+            }
             break;
         case BUS_REFUSED:
             note_other_node(link);
@@ -612,7 +727,7 @@ static void link_left(struct link *link) {
         link_end(link, tls_failure, true);
     } else if (!is_proving(link)) {
         link_end(link, "closed by the peer", !link->is_refused);
-    } else if (is_greeted && link->is_connector) {
+    } else if (is_greeted && link->is_connector && !bus_link_is_proved(link->bus)) {
         link_end(
             link,
             "the peer closed the connection, possibly because it has a different cluster-secret",

@@ -20,7 +20,8 @@
  *              sends a ping from time to time.
  *
  * Without a secret only peers at loopback addresses are let in, and connected, unless
- * cluster-allow-unauthenticated-nodes says otherwise.
+ * cluster-allow-unauthenticated-nodes says otherwise. If this node has a password, a link then
+ * counts as proving until the peer has logged in (core/cluster/member/bus/bus_login.h).
  *
  * TLS. A node with certificates accepts links with and without TLS; the first byte tells which.
  * With tls-cluster it has plain links only while the map has a node without a TLS port, which may
@@ -33,7 +34,7 @@
 
 #include "base/io/tls/tls.h"
 #include "base/protocol/reply.h"
-#include "core/cluster/member/bus/bus_link.h"
+#include "core/cluster/member/bus/bus_login.h"
 #include "node/cluster/cluster_listeners.h"
 #include "node/cluster/cluster_traffic.h"
 #include "node/cluster/link_trials.h"
@@ -68,6 +69,9 @@ struct cluster_links_outlet {
     void (*brief)(void *context, struct buffer *out);
     /* Whether the node's link gives way to another process with the same ID. */
     bool (*yields)(void *context, const struct raft_id *id);
+    struct bus_membership (*membership)(void *context, const struct raft_id *id);
+    /* The login on a link that this node dialed has failed, at either end. */
+    void (*denied)(void *context, const char *ip, uint16_t bus_port);
 };
 
 struct cluster_links_settings {
@@ -106,6 +110,9 @@ void cluster_links_end(struct cluster_links *links);
 void cluster_links_configure(struct cluster_links *links,
                              const struct cluster_links_settings *settings);
 const struct cluster_links_settings *cluster_links_settings(const struct cluster_links *links);
+/* Sets the passwords that admit a node. Ends the links of other clusters' nodes that lack one. */
+void cluster_links_set_passwords(struct cluster_links *links,
+                                 const struct bus_passwords *passwords);
 /* Pings idle links often enough for a peer with this cluster-node-timeout. */
 void cluster_links_set_peer_timeout(struct cluster_links *links, uint64_t timeout_ms);
 /* Whether the bus uses TLS when it connects to a node, which may lack a TLS port. */

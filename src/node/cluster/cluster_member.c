@@ -11,6 +11,7 @@
 #include "core/cluster/member/decisions/config/member_briefing.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/decisions/identity/member_recovery.h"
+#include "core/cluster/member/decisions/joining/member_login.h"
 #include "core/cluster/member/safety/member_stop.h"
 #include "core/cluster/member/safety/weakness.h"
 #include "node/cluster/address_checks.h"
@@ -395,6 +396,16 @@ static bool link_yields(void *context, const struct raft_id *id) {
     return member_link_yields(part->member, id);
 }
 
+static struct bus_membership link_membership(void *context, const struct raft_id *id) {
+    const struct cluster_member *part = context;
+    return member_login_membership(part->member, id);
+}
+
+static void link_denied(void *context, const char *ip, uint16_t bus_port) {
+    const struct cluster_member *part = context;
+    member_login_denied(part->member, ip, bus_port);
+}
+
 static void publications_step(const struct cluster_member *part) {
     cluster_publications_send(part->seat->publications, part->links, part->member, &part->self);
     cluster_publications_deliver(part->seat->publications);
@@ -728,6 +739,7 @@ void cluster_member_step(struct cluster_member *part) {
                     (long long)stood_ms);
     }
     cluster_links_set_peer_timeout(part->links, member_shortest_timeout_ms(part->member));
+    cluster_profile_tell_links(&part->seat->profile, part->seat->server, part->links);
     cluster_links_step(part->links, now_ms(part));
     uint64_t now = now_ms(part);
     if (now >= part->reported_ms + member_reading_period_ms(part->member)) {
@@ -913,7 +925,9 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
                    .down = link_down,
                    .receive = link_receive,
                    .brief = link_brief,
-                   .yields = link_yields},
+                   .yields = link_yields,
+                   .membership = link_membership,
+                   .denied = link_denied},
         .settings = &settings->links,
     });
     part->port_probes = port_probes_new(seat, settings);

@@ -1,6 +1,7 @@
 #include "node/cluster/cluster_profile.h"
 
 #include "node/cluster/cluster.h"
+#include "node/cluster/cluster_links.h"
 #include "node/config/config.h"
 #include "node/config/config_overrides.h"
 #include "node/config/parts.h"
@@ -15,6 +16,9 @@ struct cluster_profile cluster_profile_read(const struct server *server) {
     struct span secret = span_of_string(server->options->cluster.secret);
     struct cluster_profile source = {.has_key = secret.length > 0};
     sha256_bytes(secret, source.key);
+    source.own_login =
+        bus_own_login_of(&node_state(&server->node)->users, server->options->server.masteruser,
+                         server->options->server.masterauth);
     const struct option *row = NULL;
     for (size_t i = 0; (row = config_row_at(server->config, i)) != NULL; i++) {
         const unsigned number = row->flags >> OPTION_CRITICAL_SHIFT;
@@ -55,4 +59,19 @@ void cluster_profile_tell(struct cluster_profile *source, struct server *server,
     memcpy(&profile->digests[PROFILE_OPTIONS], source->options, sizeof(source->options));
     member_set_profile(member, profile);
     source->is_told = true;
+}
+
+void cluster_profile_tell_links(struct cluster_profile *source, struct server *server,
+                                struct cluster_links *links) {
+    if (source->links_are_told) {
+        return;
+    }
+    const struct command_entry *meet =
+        command_table_named(server->node.commands, span_of_string("cluster|meet"));
+    struct bus_passwords passwords;
+    mutex_lock(&server->users_mutex);
+    bus_passwords_read(&passwords, &node_state(&server->node)->users, meet, &source->own_login);
+    mutex_unlock(&server->users_mutex);
+    cluster_links_set_passwords(links, &passwords);
+    source->links_are_told = true;
 }

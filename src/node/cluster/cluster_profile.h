@@ -7,8 +7,10 @@
 #define TARN_CLUSTER_CLUSTER_PROFILE_H
 
 #include "base/hash/sha256.h"
+#include "core/cluster/member/bus/bus_login.h"
 #include "core/cluster/member/formats/profile.h"
 
+struct cluster_links;
 struct member;
 struct server;
 
@@ -18,6 +20,8 @@ struct cluster_profile {
     unsigned char key[SHA256_BYTES];
     bool has_key;
     bool is_told; /* to the member, with the users as they were then */
+    struct bus_own_login own_login;
+    bool links_are_told;
 };
 
 /* Call after a change of options or users, under a stop. Notifies the web UI, and renews the
@@ -30,5 +34,8 @@ struct cluster_profile cluster_profile_read(const struct server *server);
 /* Gives the member a new profile if one is due. On the cluster's thread. */
 void cluster_profile_tell(struct cluster_profile *source, struct server *server,
                           struct member *member);
+/* Likewise, gives the links the passwords that admit a node. */
+void cluster_profile_tell_links(struct cluster_profile *source, struct server *server,
+                                struct cluster_links *links);
 
 #endif

@@ -270,7 +270,8 @@ static const struct option rows[] = {
          "Shared secret that cluster nodes use to authenticate each other. It must be the same on "
          "all nodes, and makes masterauth unnecessary. Changing it does not close existing "
          "connections; rotate it with cluster-alternate-secret. If it is empty, only nodes on the "
-         "same machine (127.0.0.1 or ::1) are accepted."),
+         "same machine (127.0.0.1 or ::1) are accepted, and a new node must know the cluster's "
+         "password. Only a user with all permissions can read or change it."),
      .type = OPTION_STRING, .settle = settle_secret},
     {ROW("cluster-alternate-secret", alternate_secret, OPTION_SENSITIVE, "",
          "Second secret that this node accepts from other nodes while cluster-secret is being "
@@ -278,8 +279,9 @@ static const struct option rows[] = {
          "cluster-secret is empty."),
      .type = OPTION_STRING, .settle = settle_secret},
     BOOL("cluster-allow-unauthenticated-nodes", allow_unauthenticated_nodes, 0, "no",
-         "Accepts nodes from other machines when cluster-secret is not set. Anyone who can reach "
-         "the cluster bus port can then join the cluster, and read and modify all data."),
+         "Accepts nodes from other machines when cluster-secret is not set. Without a password, "
+         "anyone who can reach the cluster bus port can then join the cluster, and read and modify "
+         "all data."),
     {ROW("cluster-link-sendbuf-limit", link_sendbuf_limit, 0, "0",
          "Maximum amount of data queued for another node on the cluster bus. The connection is "
          "closed when the limit is exceeded. 0 means 64 MiB."),

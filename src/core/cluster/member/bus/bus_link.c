@@ -15,6 +15,7 @@ static const char no_secret[] = "a cluster without a secret";
 enum end { CONNECTOR, ACCEPTOR, ENDS };
 
 static const char *const proof_labels[ENDS] = {"connector proves", "acceptor proves"};
+static const char *const login_labels[ENDS] = {"connector logs in", "acceptor logs in"};
 static const char *const frame_labels[ENDS] = {"connector sends", "acceptor sends"};
 
 enum stage { NEW, GREETED, PROVED, REFUSED };
@@ -62,26 +63,26 @@ static void hello_write(const struct bus_link_plan *plan, char hello[BUS_HELLO_B
     }
 }
 
-static void code_of(const struct bus_link *link, const char *label,
+static void code_of(const struct bus_link *link, struct hmac *key, const char *label,
                     unsigned char code[HMAC_BYTES]) {
     const struct span parts[] = {
         span_of_string(label),
         span_of(link->hellos[CONNECTOR], BUS_HELLO_BYTES),
         span_of(link->hellos[ACCEPTOR], BUS_HELLO_BYTES),
     };
-    hmac_code(link->secret, parts, sizeof(parts) / sizeof(parts[0]), code);
+    hmac_code(key, parts, sizeof(parts) / sizeof(parts[0]), code);
 }
 
 static void proof_send(const struct bus_link *link, struct buffer *out) {
     unsigned char proof[HMAC_BYTES];
-    code_of(link, proof_labels[link->end], proof);
+    code_of(link, link->secret, proof_labels[link->end], proof);
     buffer_append(out, proof, sizeof(proof));
 }
 
 static void keys_make(struct bus_link *link) {
     for (int end = 0; end < ENDS; end++) {
         unsigned char key[HMAC_BYTES];
-        code_of(link, frame_labels[end], key);
+        code_of(link, link->secret, frame_labels[end], key);
         link->ways[end].key = hmac_new(span_of(key, sizeof(key)));
     }
     hmac_free(link->secret);
@@ -145,7 +146,7 @@ static enum bus_event hello_next(struct bus_link *link, struct buffer *out) {
 /* Whether the peer made its proof with the link's current secret. */
 static bool proof_matches(const struct bus_link *link, const char *proof) {
     unsigned char expected[HMAC_BYTES];
-    code_of(link, proof_labels[other(link->end)], expected);
+    code_of(link, link->secret, proof_labels[other(link->end)], expected);
     return hmac_equal(proof, expected, HMAC_BYTES);
 }
 
@@ -287,6 +288,14 @@ enum bus_event bus_link_next(struct bus_link *link, struct bus_frame *frame, str
         input_settle(link);
     }
     return event;
+}
+
+void bus_link_login_code(const struct bus_link *link, struct span key, bool is_of_connector,
+                         unsigned char *code) {
+    ASSERT(link->stage == PROVED);
+    struct hmac *hmac = hmac_new(key);
+    code_of(link, hmac, login_labels[is_of_connector ? CONNECTOR : ACCEPTOR], code);
+    hmac_free(hmac);
 }
 
 bool bus_link_is_proved(const struct bus_link *link) {

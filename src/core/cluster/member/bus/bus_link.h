@@ -22,6 +22,7 @@
  *
  * Without a secret a public key is in its place: then all this shows that bytes are whole and that
  * both ends speak this protocol, and no more. Nothing is hidden from who listens.
+ * The first frames are then the logins of bus_login.h.
  *
  * Hello; numbers are little endian
  *   OFFSET  SIZE  MEANING
@@ -105,6 +106,10 @@ enum bus_event bus_link_next(struct bus_link *link, struct bus_frame *frame, str
 
 /* The link is proved; at most BUS_BODY_BYTES_MAX. */
 void bus_link_send(struct bus_link *link, enum bus_kind kind, struct span body, struct buffer *out);
+
+/* Computes the HMAC_BYTES with which one end shows that it knows KEY (bus_login.h). */
+void bus_link_login_code(const struct bus_link *link, struct span key, bool is_of_connector,
+                         unsigned char *code);
 
 bool bus_link_is_proved(const struct bus_link *link);
 /* Who the other end says to be, once it has greeted; and is, once it has proved it. */

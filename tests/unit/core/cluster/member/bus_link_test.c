@@ -1,6 +1,7 @@
 #include "core/cluster/member/bus/bus_link.h"
 
 #include "base/bytes.h"
+#include "core/cluster/member/bus/bus_login.h"
 
 #include "tests/unit/unit.h"
 
@@ -303,6 +304,64 @@ START_TEST(who_has_no_name_is_refused) {
 }
 END_TEST
 
+/* Returns two ends without a secret that have completed their handshake. */
+static struct ends ends_proved(unsigned char nonce) {
+    const struct bus_link_plan connector = plan_of(true, "");
+    struct bus_link_plan acceptor = plan_of(false, "");
+    acceptor.nonce[0] = nonce;
+    struct ends ends = ends_of(&connector, &acceptor);
+    for (int i = 0; i < 2; i++) {
+        carry(ends.acceptor, &ends.to_acceptor, nullptr, &ends.to_connector);
+        carry(ends.connector, &ends.to_connector, nullptr, &ends.to_acceptor);
+    }
+    return ends;
+}
+
+static enum bus_verdict verdict_of(const struct bus_login_context *context, enum bus_kind kind,
+                                   struct span body) {
+    struct bus_login login = {};
+    return bus_login_take(&login, context, &(struct bus_frame){.kind = kind, .body = body});
+}
+
+START_TEST(a_login_is_valid_only_from_its_end_of_its_link) {
+    const struct bus_passwords passwords = {.is_required = true, .count = 1, .keys = {{{1}}}};
+    struct ends ends = ends_proved(1);
+    struct ends others = ends_proved(2);
+    const struct bus_login_context sender = {
+        .link = ends.connector, .passwords = &passwords, .is_connector = true};
+    struct bus_login_context receiver = {.link = ends.acceptor, .passwords = &passwords};
+    struct buffer login = BUFFER_EMPTY;
+    bus_login_write(&sender, &login);
+    ck_assert_int_eq(verdict_of(&receiver, BUS_PING, buffer_span(&login)), BUS_LOGIN_ADMITTED);
+    ck_assert_int_eq(verdict_of(&receiver, BUS_PING, span_of(login.bytes, login.length - 1)),
+                     BUS_LOGIN_DENIED);
+    ck_assert_int_eq(verdict_of(&sender, BUS_PING, buffer_span(&login)), BUS_LOGIN_DENIED);
+    receiver.link = others.acceptor;
+    ck_assert_int_eq(verdict_of(&receiver, BUS_PING, buffer_span(&login)), BUS_LOGIN_DENIED);
+    buffer_free(&login);
+    ends_free(&ends);
+    ends_free(&others);
+}
+END_TEST
+
+START_TEST(a_peer_without_a_login_must_be_a_member_or_be_dialed_by_an_empty_node) {
+    const struct bus_passwords passwords = {.is_required = true};
+    const char hello[2 + RAFT_ID_BYTES] = {2, 1, 7};
+    const struct span body = span_of(hello, sizeof(hello));
+    for (unsigned i = 0; i < 8; i++) {
+        const bool is_member = (i & 1) != 0;
+        const struct bus_login_context context = {.passwords = &passwords,
+                                                  .membership = {.ids = {id_of(is_member ? 7 : 8)},
+                                                                 .count = 1,
+                                                                 .is_vacant = (i & 2) != 0},
+                                                  .is_connector = (i & 4) != 0};
+        ck_assert_int_eq(verdict_of(&context, BUS_MEMBER, body),
+                         is_member || i == 6 ? BUS_LOGIN_ADMITTED : BUS_LOGIN_DENIED);
+        ck_assert_int_eq(verdict_of(&context, BUS_PAGE, body), BUS_LOGIN_PENDING);
+    }
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("bus_link");
     TCase *tcase = tcase_create("bus_link");
@@ -321,6 +380,8 @@ int main(void) {
     tcase_add_test(tcase, a_hello_that_was_changed_on_its_way_proves_nothing);
     tcase_add_loop_test(tcase, who_is_wanted_must_be_there, 0, 2);
     tcase_add_test(tcase, who_has_no_name_is_refused);
+    tcase_add_test(tcase, a_login_is_valid_only_from_its_end_of_its_link);
+    tcase_add_test(tcase, a_peer_without_a_login_must_be_a_member_or_be_dialed_by_an_empty_node);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }

@@ -1,6 +1,7 @@
 #include "core/cluster/member/decisions/joining/member_join.h"
 #include "base/memory.h"
 #include "core/cluster/map/map_rejoin.h"
+#include "core/cluster/member/bus/bus_login.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/config/member_overrides.h"
@@ -592,6 +593,9 @@ static bool meet_step(struct member *member, struct member_meet *meet) {
 /* NULL, or why the two cannot meet. The other node has said what it knows, and this will not change
  * while it runs. */
 static const char *meet_refusal(const struct member *member, const struct member_meet *meet) {
+    if (meet->is_denied) {
+        return BUS_LOGIN_ERROR;
+    }
     const struct member_node *node = member_node_find(member, &meet->contact.id);
     if (node == NULL || node->group_nodes == 0 ||
         raft_id_equal(&node->group, &member->file.group)) {

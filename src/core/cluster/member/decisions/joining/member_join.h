@@ -14,6 +14,7 @@ struct member_meet {
     uint64_t deadline_ms;
     bool is_proposed;
     bool old_data_wins;
+    bool is_denied; /* the login has failed: member_login.h */
 };
 
 struct member_ask {
