@@ -156,7 +156,8 @@ class Backups(SiteScenarios):
         self.assertIn("2002-01-01T000000Z", os.listdir("series"))
 
     def test_a_slot_that_migrates_away_and_back_aborts_the_backup(self) -> None:
-        nodes, fetch = self.create(2, shards=2), backup.fetch
+        """Only separate snapshots, as of nodes without a WAL, are affected."""
+        nodes, fetch = self.create(2, "appendonly no", shards=2), backup.fetch
         slot = nodes[0].row().slots[-1]
 
         def migrate(source: Machine, target: Machine) -> None:

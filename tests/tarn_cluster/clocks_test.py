@@ -264,7 +264,7 @@ class Clocks(ShiftedClocks):
         with ThreadPoolExecutor(12) as threads:
             writers = threads.map(write, range(12))
             try:
-                said = [self.tool("backup", folder, "--at", "now") for folder in folders]
+                said = [self.tool("backup", folder, *["--at", "now"] * (folder == folders[0])) for folder in folders]
                 said.append(self.tool("undo", "--to", "now", "--match", "absent", "--yes"))
             finally:
                 stop.set()

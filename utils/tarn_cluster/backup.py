@@ -1,6 +1,7 @@
 """A backup is a local or remote directory with an RDB file for each shard, and a description of the cluster.
 
-Each file shows its shard at one point in time; these times differ. backup_draft.py makes the backup atomic.
+Each file shows its shard at one point in time. Here these times differ; in backup_moment.py they are the same.
+backup_draft.py makes the backup atomic.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ from .backup_survivors import Survivor, best_survivor, lacks_primary
 from .cancellation import Stopped
 from .cluster import Cluster, read_again
 from .database_set import DatabaseSet, databases_text, from_threshold, parse_databases, threshold_of
-from .effort import Amount
+from .effort import Amount, size_text
 from .link import NodeError
-from .node import Node, parse_info, parse_slots, slot_ranges
+from .node import Node, count_text, parse_info, parse_slots, slot_ranges
 from .rclone import MissingError
 from .rdb import CHUNK_BYTES, Fetched, FileError, fetch
 from .retry import TransientError, with_retries
@@ -125,6 +126,20 @@ class Backup:
             self.notes.append(f"Included the current configuration: {self._config.summary}. Keep {CONFIG} private, "
                               "because it can contain password hashes.")
         self.notes += self._config.omissions
+
+    def source_lines(self) -> List[str]:
+        """Names the node that is asked first for each file."""
+        return [] if self.cluster.is_single else [f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].label}"
+                                                  for source in self.sources]
+
+    def result_lines(self, seconds: float) -> List[str]:
+        """Describes the finished backup."""
+        return [self._saved_text(seconds) + ("" if len(self.sources) == 1 else
+                                             " Each file is a consistent snapshot of one shard, taken at a different time.")]
+
+    def _saved_text(self, seconds: float) -> str:
+        origin = self.cluster.asked if self.cluster.is_single else count_text(len(self.sources), "shard")
+        return f"Saved {size_text(self.done.bytes)} from {origin} to {self.folder} in {seconds:.1f} s."
 
     def run(self) -> None:
         """Leaves a whole backup, or none."""

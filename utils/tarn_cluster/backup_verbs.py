@@ -12,7 +12,8 @@ from typing import Callable, List, Optional, Sequence, Tuple, TypeVar
 
 from rich.console import Console
 
-from .backup import Backup, Shard, read_backup, read_saved_config, sources, verify
+from .backup import Backup, Shard, Source, read_backup, read_saved_config, sources, verify
+from .backup_moment import ExportError, present_backup
 from .backup_series import Series
 from .backup_session import BackupSession
 from .cluster import Cluster
@@ -33,6 +34,8 @@ from .restore_download import local_copy, streamed
 from .screen import watch
 from .single_server import read_servers
 from .storage import is_url
+from .undo_job import UndoJobs
+from .undo_shards import Shards
 
 LISTED_KEYS_MAX = 20
 Result = TypeVar("Result")
@@ -53,22 +56,38 @@ class BackupRun:
             self.console.print(line, soft_wrap=True)
 
     def backup(self) -> int:
-        """Fetches an RDB file of each shard, or of the single server that --node names."""
+        """Fetches an RDB file of each shard, or of the single server that --node names. Several shards are captured
+        at one point in time if the nodes can do that."""
         cluster = read_servers(self.args.node, self.access, follows_replication=False)
         is_single_tarn = cluster.is_single and cluster.shards[0][0].is_tarn
         session = BackupSession(self.args, self.console, read_servers(self.args.node, self.access) if is_single_tarn else cluster)
-        job = Backup(cluster, session.location, sources(cluster, self.args.allow_stale))
-        if not cluster.is_single:
-            self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].label}" for source in job.sources))
+        found = sources(cluster, self.args.allow_stale)
+        if len(found) > 1:
+            names = Names(cluster.nodes.values())
+            try:
+                return self._save(session, self._plan_present(names, session.location, found))
+            except ExportError as error:
+                self.say(names(f"Warning: the shards cannot be captured at one point in time: {str(error).rstrip('.')}. Taking "
+                               "a separate snapshot of each shard instead, which can split cross-shard transactions."))
+            cluster = read_servers(self.args.node, self.access, follows_replication=False)  # The attempt may have taken long.
+            found = sources(cluster, self.args.allow_stale)
+        return self._save(session, Backup(cluster, session.location, found))
+
+    def _plan_present(self, names: Names, location: str, found: Sequence[Source]) -> Backup:
+        """Plans a backup of all shards at one point in time, or raises ExportError."""
+        if any(source.survivor for source in found):
+            raise ExportError("a primary is down")
+        return present_backup(UndoJobs(self.access, lambda line: self.say(names(line))), Shards(self.args.node, self.access),
+                              location, found)
+
+    def _save(self, session: BackupSession, job: Backup) -> int:
+        """Shows the plan, writes the backup, and returns the exit code."""
+        self.say(*job.source_lines())
         total = sum(source.nodes[-1].data_bytes("used_memory_dataset") for source in job.sources)
         self.say(f"About {size_text(total)} in memory; the files may be smaller.")
         self.say(*(_stale_warning(source.slots, source.survivor.copy.is_in_sync) for source in job.sources if source.survivor))
         seconds = session.run(job)
-        origin = self.args.node if cluster.is_single else count_text(len(job.sources), "shard")
-        self.say(*map(Names(cluster.nodes.values()), job.notes),
-                 f"Saved {size_text(job.done.bytes)} from {origin} to {session.location} in {seconds:.1f} s."
-                 + ("" if len(job.sources) == 1 else
-                    " Each file is a consistent snapshot of one shard, taken at a different time."))
+        self.say(*map(Names(job.cluster.nodes.values()), job.notes), *job.result_lines(seconds))
         return session.finish(job)
 
     def restore(self) -> int:

@@ -183,7 +183,7 @@ backup:
   # Raise TarnBackupOverdue if no backup succeeds for this long. Before the first success, metrics.prometheusRule raises
   # TarnBackupMissing. Adapt it to the schedule. 0 turns both alerts off.
   alertAfterHours: 26
-  # Additional arguments of tarn-cluster backup, such as [--at, now].
+  # Additional arguments of tarn-cluster backup, such as [--data-only].
   extraFlags: []
   resources:
     requests: {cpu: 100m, memory: 128Mi}
