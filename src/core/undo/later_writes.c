@@ -67,7 +67,7 @@ void later_writes_mark(const struct later_writes *writes, const struct effect_re
         mark_database(writes, effect, (uint32_t)effect->number);
     }
     if (record->slot == EFFECT_NODE_SLOT || !effect_changes_data(effect->kind) ||
-        is_housekeeping(effect)) {
+        (is_housekeeping(effect) && !writes->is_command)) {
         return;
     }
     struct marked_key key = {
@@ -89,6 +89,7 @@ struct reading {
     uint64_t groups; /* that have begun since the moment */
     bool is_after_until;
     bool is_in_undo;
+    bool begins_with_undo;     /* the command at the moment is UNDO */
     bool is_in_step;           /* the group continues the command at the moment */
     struct buffer stepping;    /* identifies that command, while it may have further steps */
     int64_t noted_ms;          /* the time of the last slots note, or of the moment */
@@ -151,10 +152,15 @@ static bool is_later_step(const struct reading *reading, struct span rest) {
     return false;
 }
 
+/* Whether the current group is the command at the moment, and belongs to the damage. */
+static bool is_in_first_command(const struct reading *reading) {
+    return reading->plan->begins_with_damage && reading->groups == 1;
+}
+
 /* Begins to look for the steps of the command at the moment, or stops when it is sent again. */
 static void follow_change(struct reading *reading, const struct note_change *change) {
-    if (reading->plan->begins_with_damage && reading->groups == 1 &&
-        span_is(change->command, "ft.dropindex")) {
+    reading->begins_with_undo |= is_in_first_command(reading) && span_is(change->command, "undo");
+    if (is_in_first_command(reading) && span_is(change->command, "ft.dropindex")) {
         identify(change, &reading->stepping);
     } else if (reading->stepping.length > 0 && is_of_stepping(reading, change)) {
         buffer_clear(&reading->stepping);
@@ -173,12 +179,17 @@ static void take_note(struct reading *reading, const struct note *note, int64_t 
 }
 
 /* Marks the keys of an effect. The writes of an undo count as damage, so that they can be taken
- * back in turn. */
+ * back in turn, unless the damage is one other command. */
 static void take_write(struct reading *reading, const struct effect_record *record) {
     struct later_writes *writes = reading->writes;
-    writes->is_damage = !reading->is_after_until || reading->is_in_undo || reading->is_in_step ||
-                        (reading->plan->begins_with_damage && reading->groups == 1);
-    later_writes_mark(writes, record);
+    const struct later_writes_plan *plan = reading->plan;
+    const bool is_command_alone = plan->begins_with_damage && plan->until <= plan->moment->frame;
+    writes->is_command = is_in_first_command(reading) || reading->is_in_step ||
+                         (reading->is_in_undo && reading->begins_with_undo);
+    writes->is_damage = writes->is_command || !reading->is_after_until || reading->is_in_undo;
+    if (writes->is_command || !reading->is_in_undo || !is_command_alone) {
+        later_writes_mark(writes, record);
+    }
     if (record->effect.event == EVENT_RESTORE_ID && record->slot != EFFECT_NODE_SLOT) {
         slot_set_add(&reading->importing,
                      key_choice_owning_slot(writes->choice, record->database, record->slot));

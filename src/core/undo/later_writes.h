@@ -14,6 +14,9 @@
  * FT.DROPINDEX DD runs in steps. If the damage begins with its first step, the later steps are
  * damage too, but the writes between them are not. Step notes tell them apart.
  *
+ * If the damage is one command, exactly the keys that it wrote are marked as damaged. For UNDO,
+ * these are the keys that an undo wrote from there on.
+ *
  * A flush or a swap counts as a write of every name in its databases.
  *
  * Thread: any. later_writes_read() blocks.
@@ -31,6 +34,7 @@ struct later_writes {
     const struct key_choice *choice; /* other keys get no marks */
     struct slot_set whole;           /* the slots that the shard has whole at the next effect */
     bool is_damage;                  /* the next effect belongs to the damage */
+    bool is_command;                 /* ... and to the command at the moment */
 };
 
 /* Marks the keys that one effect writes. */

@@ -182,7 +182,7 @@ static void write_command(struct session *session) {
 #define CHOICE_SYNTAX                                                                              \
     MOMENT_SYNTAX " [SLOTS ranges] [DB index] [MATCH pattern [MATCH pattern ...]] "                \
                   "[KEYS count name [name ...]] [UNTIL end-time-milliseconds]"
-#define COMPARISON_SYNTAX CHOICE_SYNTAX " [SUPPLIED] [KEEPNEWER] [MARKS marks]"
+#define COMPARISON_SYNTAX CHOICE_SYNTAX " [SUPPLIED] [KEEPNEWER] [DAMAGED] [MARKS marks]"
 #define REBUILDING                                                                                 \
     "O(1). The background job is O(N) where N is the number of keys plus the log records since "   \
     "the base snapshot."

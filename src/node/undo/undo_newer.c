@@ -196,7 +196,10 @@ bool undo_newer_knows_slot(const struct undo_newer *newer, uint16_t slot) {
 unsigned undo_newer_marks(const struct undo_newer *newer, const struct place *place) {
     const struct marked_key key = {
         .database = place->database, .slot = place->slot, .name = place->key};
-    return key_marks_find(newer->logged.marks, &key) | key_marks_find(newer->watched.marks, &key);
+    const unsigned marks =
+        key_marks_find(newer->logged.marks, &key) | key_marks_find(newer->watched.marks, &key);
+    const bool is_spared = newer->job->request.is_only_damaged && (marks & KEY_MARK_DAMAGED) == 0;
+    return is_spared ? marks | KEY_MARK_NEWER : marks;
 }
 
 void undo_newer_set_writing(struct undo_newer *newer, const struct worker *worker,

@@ -33,7 +33,8 @@ void undo_newer_send(const struct undo_newer *newer);
 
 /* Whether all writes to the slot are known. They are not if the slot has been away. */
 bool undo_newer_knows_slot(const struct undo_newer *newer, uint16_t slot);
-/* Returns the key's KEY_MARK_* bits. */
+/* Returns the key's KEY_MARK_* bits. With DAMAGED, a key that the damage did not write counts as
+ * newer: an eviction or another undo has changed it. */
 unsigned undo_newer_marks(const struct undo_newer *newer, const struct place *place);
 /* While this is set, the worker's writes are those of the undo, and get no marks. */
 void undo_newer_set_writing(struct undo_newer *newer, const struct worker *worker, bool is_writing);

@@ -24,6 +24,7 @@ enum word {
     WORD_FUNCTIONS,
     WORD_FORMER,
     WORD_KEEPNEWER,
+    WORD_DAMAGED,
     WORD_UNTIL,
     WORD_MARKS,
     WORD_PARTS,
@@ -51,6 +52,7 @@ static const struct word_row {
     [WORD_FUNCTIONS] = {"functions", 1U << UNDO_FIND, false},
     [WORD_FORMER] = {"former", ~COMPARISONS, true},
     [WORD_KEEPNEWER] = {"keepnewer", COMPARISONS, false},
+    [WORD_DAMAGED] = {"damaged", COMPARISONS, false},
     [WORD_UNTIL] = {"until", COMPARISONS | 1U << UNDO_MARKS, true},
     [WORD_MARKS] = {"marks", COMPARISONS, true},
     [WORD_PARTS] = {"parts", 1U << UNDO_HISTORY, true},
@@ -181,6 +183,9 @@ static const char *take_word(struct undo_request *request, enum word word,
     case WORD_KEEPNEWER:
         request->keeps_newer = true;
         return NULL;
+    case WORD_DAMAGED:
+        request->is_only_damaged = true;
+        return NULL;
     case WORD_UNTIL:
         return parse_point(values[0], &request->until_ms, &request->until_offsets);
     case WORD_MARKS:
@@ -213,6 +218,9 @@ static enum word find_word(enum undo_kind kind, struct span text) {
 static const char *check_words(const struct undo_request *request, const bool is_given[WORDS]) {
     if (request->kind != UNDO_HISTORY && !is_given[WORD_AT]) {
         return "ERR The point in time is missing: specify AT unix-time-milliseconds";
+    }
+    if (request->is_only_damaged && !request->keeps_newer) {
+        return "ERR The DAMAGED option requires KEEPNEWER";
     }
     if (!request->keeps_newer && request->kind != UNDO_MARKS) {
         return is_given[WORD_UNTIL] || request->has_marks

@@ -18,6 +18,7 @@ struct undo_request {
     bool is_rdb;
     int64_t former_id; /* of the former log to read (node/snapshot/former_logs.h), or 0 */
     bool keeps_newer;
+    bool is_only_damaged; /* also keeps the keys that the damage did not write */
     /* The end of the damage. With marks: the time up to which the marks are complete. */
     int64_t until_ms;
     struct span until_offsets; /* among the arguments, as are those of the wish */
