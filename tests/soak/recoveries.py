@@ -105,6 +105,16 @@ class Incident:
                 code, said = self.deployment.tool(*words, at=self.session.victim())
         assert code == 0, f"tarn-cluster {words[0]} exited with code {code}:\n{said}"
 
+    def undo(self, *options: str) -> None:
+        """Runs an undo. If the tool refuses because the shards' clocks differ, each shard is undone by itself."""
+        words, before = ("undo", *options, "--yes"), self.read()
+        code, said = self.deployment.tool(*words, at=self.session.victim())
+        if code:
+            assert code == os.EX_UNAVAILABLE and "--shard" in said, f"undo exited with code {code}:\n{said}"
+            data_set.expect_equal(self.read(), before, "after a refused undo")
+            for machine in self.primaries():
+                self.tool(*words, "--shard", self.deployment.ask(machine, "CLUSTER", "MYID").decode())
+
     def program(self, *words: object) -> None:
         """Runs another tool, which must succeed."""
         password = self.deployment.password
@@ -142,20 +152,19 @@ def restore_backup(session: Session) -> None:
 
 
 def undo_flush(session: Session) -> None:
-    """Undoes FLUSHALL. If the tool refuses because the shards' clocks differ, each shard is rolled back by itself."""
-    incident, words = Incident(session), ("undo", "--before", "FLUSHALL", "--functions", "--yes")
+    """Reverts FLUSHALL and FUNCTION FLUSH, which keeps a later write, or rolls all three back."""
+    incident, is_rollback = Incident(session), session.random.choice((False, True))
+    later = f"later-{incident.data.name}"
     incident.apply(incident.data.change)
     with incident.without_clients():
         with incident.connect() as wire:
-            wire.ask_all([("FLUSHALL",), ("FUNCTION", "FLUSH")])
+            wire.ask_all([("FLUSHALL",), ("FUNCTION", "FLUSH"), ("SET", later, 1)])
         incident.jump()
-        code, said = session.deployment.tool(*words, at=session.victim())
-        if code:
-            assert code == os.EX_UNAVAILABLE and "--shard" in said, f"undo exited with code {code}:\n{said}"
-            data_set.expect_equal(incident.read(), {}, "after a refused undo")
-            for machine in incident.primaries():
-                incident.tool(*words, "--shard", session.deployment.ask(machine, "CLUSTER", "MYID").decode())
+        for words in [("FLUSHALL", "--rollback", "--functions")] if is_rollback else [("FLUSHALL",), ("FUNCTION FLUSH",)]:
+            incident.undo("--before", *words)
         incident.expect("after the undo")
+        with incident.connect() as wire:
+            assert wire.ask("DEL", later) == (not is_rollback), f"wrong result for a later write (rollback: {is_rollback})"
     incident.close()
 
 

@@ -25,6 +25,7 @@ from compat.server import REDIS_SERVER, port_pick
 from data_set import Contents, DataSet
 from site_scenarios import EAST, WEST, SiteScenarios
 from tarn_cluster import move_from_redis
+from tarn_cluster.backup_moment import ExportError
 from tarn_cluster.link import Access, Address
 from tarn_cluster.wire import Wire
 
@@ -120,8 +121,9 @@ class CompleteData(SiteScenarios):
         """The targets have other shards, and shard other databases."""
         self.populate(nodes[0])
         self.advance(nodes[0])
-        self.tool("backup", f"{self.folder}/plain", "--node", nodes[0])
-        self.tool("backup", f"{self.folder}/now", "--at", "now", "--node", nodes[0])
+        with mock.patch("tarn_cluster.backup_verbs.present_backup", side_effect=ExportError("separate snapshots")):
+            self.tool("backup", f"{self.folder}/plain", "--node", nodes[0])
+        self.tool("backup", f"{self.folder}/now", "--node", nodes[0], *["--at", "now"] * (len(nodes) == 1))
         self.tool("backup", f"{self.folder}/earlier", "--at", self.damage(nodes[0]), "--node", nodes[0])
         self.lose(*nodes)
         server, cluster = self.server()[0], self.cluster(3, sharded="9")[0]
@@ -138,7 +140,8 @@ class CompleteData(SiteScenarios):
         yield "undo --to", nodes[:1]
         with self.connect(nodes[0]) as wire:
             wire.ask_all([("FLUSHALL",), ("FUNCTION", "FLUSH")])
-        self.tool("undo", "--before", "FLUSHALL", "--functions", "--yes", "--node", nodes[0])
+        for command in ("FLUSHALL", "FUNCTION FLUSH"):
+            self.tool("undo", "--before", command, "--yes", "--node", nodes[0])
         yield "undo --before", nodes[:1]
 
     def migrate(self, nodes: Nodes) -> Results:

@@ -113,7 +113,7 @@ class Accidents(Tools):
                          [["FUNCTION", "LOAD"], ["FUNCTION", "LOAD"], ["FUNCTION", "FLUSH"]])
         self.assertIn("library b: missing", self.tool("undo", "--before", "FUNCTION", "--dry-run"))
         self.assertEqual(sources(node), [])
-        self.assertEqual(self.tool("diff", "--before", "function load"), f"{node}  library a: missing\n")
+        self.assertEqual(self.tool("diff", "--before", "function load", "--rollback"), f"{node}  library a: missing\n")
         self.tool("undo", "--before", "FUNCTION", "--functions", "--yes")
         self.assertEqual((sources(node), node.data()), (old, {b"later": b"1"}))
 

@@ -1,4 +1,4 @@
-"""undo --keep-newer, and pasts that the owner of a slot does not have, with real servers."""
+"""Undos that keep later writes, and pasts that the owner of a slot does not have, with real servers."""
 
 import glob
 import itertools
@@ -12,7 +12,7 @@ from tarn_cluster.restore import slot_of
 from tarn_cluster.undo_marks import GAP_MS_MAX, Cover, uncovered
 from undo_test import DATA, IN_CLUSTER, Node, Tools
 
-KEEPING = ("--before", "FLUSHALL", "--keep-newer")
+KEEPING = ("--before", "FLUSHALL")
 
 
 class Operations(Tools):
@@ -60,7 +60,7 @@ class KeepNewer(Operations):
                           ("SADD", "set", "old"), ("FLUSHALL",), ("FLUSHALL",), ("RPUSH", "queue", "new"),
                           ("MSET", "renewed", 2, "ended", 2, "same", 1, "fresh", 2, "{renamed}", 2), ("DEL", "ended"),
                           ("RENAME", "{renamed}", "renamed"), ("SELECT", 1), ("SET", "back", 2), ("SELECT", 0)])
-        self.assertIn("--keep-newer to keep them", self.tool("undo", "--before", "FLUSHALL", "--dry-run"))
+        self.assertIn("To keep them, omit --rollback", self.tool("undo", *KEEPING, "--rollback", "--dry-run"))
         found = json.loads(self.tool("diff", *KEEPING, "--json"))
         self.assertEqual([found[kind] for kind in ("missing", "changed", "added", "kept", "lost")], [2, 0, 0, 2, 4])
         self.assertIn("4 kept keys is not restored:\n    ended\n    queue\n    renamed\n    renewed\n",
@@ -91,10 +91,10 @@ class KeepNewer(Operations):
         wait_until("the key is evicted", lambda: not node.ask("EXISTS", "evicted"))
         node.ask_in_turn([("CONFIG", "SET", "maxmemory", 0), ("SET", "spared", 3), ("SELECT", 1), ("FLUSHDB",), ("SELECT", 0)])
         for words, status, reason in (((then, "--keep-newer"), 64, "needs --until"),
-                                      ((then, "--until", until), 64, "needs --keep-newer"),
+                                      ((then, "--until", until, "--rollback"), 64, "cannot be combined"),
                                       ((until, "--until", then, "--keep-newer"), 69, "is before the recovery point")):
             self.assertIn(reason, self.tool("undo", "--yes", "--to", *words, status=status))
-        self.assertNotRegex(self.tool("undo", "--to", then, "--until", until, "--keep-newer", "--yes"), "lost|not restored")
+        self.assertNotRegex(self.tool("undo", "--to", then, "--until", until, "--yes"), "lost|not restored")
         self.assertEqual(node.ask("MGET", "expired", "evicted", "spared", "junk"), [b"1", b"1", b"3", None])
         self.assertEqual((node.ask("HLEN", "hash"), node.info("db1")), (3, ""))
 
@@ -182,7 +182,7 @@ class KeepNewer(Operations):
             spared.ask("APPEND", min(spared.data()), "between the flushes")
             before = self.data()
             flushed.ask("FLUSHALL")
-            said = self.tool("undo", "--before", "FLUSHALL", "--yes")
+            said = self.tool("undo", "--before", "FLUSHALL", "--rollback", "--yes")
             self.assertEqual(self.data(), before)
             self.assertEqual("another FLUSHALL" not in said, is_after_undo, said)
 

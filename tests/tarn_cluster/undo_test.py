@@ -11,7 +11,7 @@ import struct
 import tempfile
 import unittest
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
-from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Union
+from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Set, Tuple, Union
 from unittest import mock
 
 from compat.cluster import wait_until
@@ -27,6 +27,7 @@ TARN_SERVER = os.environ.get("TARN_SERVER", os.path.join(TOP, "build", "test", "
 DATA = {b"key:%d" % i: b"%d" % i for i in range(200)}
 IN_CLUSTER = ("--cluster-enabled", "yes", "--cluster-node-timeout", "15000")
 ANSWER_SECONDS_MAX = 120
+LIBRARY = "#!lua name=old\nredis.register_function('old', function() return 1 end)"
 
 
 class Node(Link):
@@ -115,6 +116,13 @@ class Tools(unittest.TestCase):
     def data(self) -> Dict[bytes, bytes]:
         return {key: value for node in self.primaries() for key, value in node.data().items()}
 
+    def evict(self, node: Node, key: str) -> None:
+        """Evicts a key of the selected database. No other key may have a TTL."""
+        node.ask("CONFIG", "SET", "maxmemory-policy", "volatile-random", "maxmemory", 20 << 20)
+        node.ask("EVAL", "redis.call('SETRANGE', 'ballast', 30000000, 'x')", 0)
+        wait_until("the key is evicted", lambda: not node.ask("EXISTS", key))
+        node.ask_in_turn([("CONFIG", "SET", "maxmemory", 0), ("DEL", "ballast")])
+
     def moment(self) -> str:
         """A time after all writes so far, and before all later ones."""
         time_ms = self.nodes[0].now_ms()
@@ -167,15 +175,15 @@ class Undo(Tools):
         self.assertEqual(sum(note["keys"] for shard in shards for note in shard["notes"]), len(DATA))
         self.assertEqual(sum(minute["written"] for shard in shards for minute in shard["minutes"]), len(DATA) + 2)
         self.assertRegex(self.tool("history"), rf"(?s){first} retains history since .*\(\[bold\]job\) +default +FLUSHALL")
-        found = json.loads(self.tool("diff", "--before", "flushall", "--json"))
+        found = json.loads(self.tool("diff", "--before", "flushall", "--rollback", "--json"))
         self.assertEqual([found[kind] for kind in ("missing", "changed", "added")], [len(DATA) - 1, 1, 1])
 
-        said = self.tool("undo", "--before", "FLUSHALL", status=1, typed=b"n\n")
+        said = self.tool("undo", "--before", "FLUSHALL", "--rollback", status=1, typed=b"n\n")
         for text in ("Ignoring a later", "changed: key:1", 'added: "\\x1b[2J"', "overwrites 1 changed key and removes 1 added"):
             self.assertIn(text, said)
         self.tool("undo", "--before", "FLUSHALL", "--yes", "--dry-run")
         self.assertEqual(self.data(), since)
-        said = self.tool("undo", "--before", "FLUSHALL", typed=b"y\n")
+        said = self.tool("undo", "--before", "FLUSHALL", "--rollback", typed=b"y\n")
         self.assertIn("199 keys recreated, 1 overwritten and 1 removed", said)
         self.assertEqual(self.data(), DATA)
         wait_until("the replicas have it", lambda: sum(node.ask("DBSIZE") for node in self.nodes) == 2 * len(DATA))
@@ -191,9 +199,91 @@ class Undo(Tools):
         first.ask("FLUSHDB")
         later = dict.fromkeys(kept, b"later")
         self.write(later)
-        self.assertIn("not run this FLUSHDB are also rolled back. Use --shard", self.tool("diff", "--before", "FLUSHDB"))
-        self.tool("undo", "--before", "FLUSHDB", "--shard", first, "--yes")
+        self.assertIn("not run this FLUSHDB are also rolled back. Use --shard",
+                      self.tool("diff", "--before", "FLUSHDB", "--rollback"))
+        self.assertIn("not run this FLUSHDB are not changed", self.tool("undo", "--before", "FLUSHDB", "--yes"))
         self.assertEqual(self.data(), {**DATA, **later})
+
+    def test_a_flush_is_reverted_only_in_its_database(self) -> None:
+        node = self.start()
+
+        def contents() -> List[Dict[bytes, bytes]]:
+            return [node.ask("SELECT", database) and node.data() for database in (2, 1, 0)][::-1]
+        node.ask_in_turn([("MSET", "order:1", "unpaid", "session", 1), ("SET", "evicted", 1, "EX", 9999), ("SELECT", 2),
+                          ("SET", "earlier", 1), ("FLUSHDB",), ("SELECT", 1), ("MSET", "page", "old", "renewed", "old"),
+                          ("FLUSHDB",), ("SET", "renewed", "new"), ("SELECT", 0), ("DEL", "session"),
+                          ("MSET", "order:1", "paid", "order:2", "paid")])
+        self.evict(node, "evicted")
+        orders = node.data()
+        said = self.tool("undo", "--before", "FLUSHDB", "--yes")
+        self.assertIn("This reverts FLUSHDB for all keys in database 1", said)
+        self.assertEqual(contents(), [orders, {b"page": b"old", b"renewed": b"new"}, {}])
+        self.tool("undo", *re.findall("To undo it as well, use (.*)", said)[0].split(), "--yes")
+        self.follow(said, "To take this undo back")
+        self.assertEqual(contents(), [orders, {b"renewed": b"new"}, {b"earlier": b"1"}])
+
+        # The note of a transaction names only one of the databases that it has flushed.
+        before = contents()
+        node.ask_together([("SELECT", 1), ("FLUSHDB",), ("SELECT", 2), ("FLUSHDB",)])
+        self.tool("undo", "--before", "FLUSHDB", "--yes")
+        self.assertEqual(contents(), before)
+        node.ask_in_turn([("SWAPDB", 1, 2), ("DEL", "order:2")])
+        self.tool("undo", "--before", "SWAPDB", "--yes")
+        self.assertEqual(contents(), [{b"order:1": b"paid"}, *before[1:]])
+        self.assertIn("omit --rollback", self.tool("undo", "--before", "SWAPDB", "--rollback", "--yes"))
+        self.assertEqual(contents(), before)
+
+    def test_only_what_the_command_changed_is_reverted(self) -> None:
+        node = self.start()
+        node.ask_in_turn([("RPUSH", "first", *range(1001)), ("RPUSH", "second", *range(1001)), ("SET", "evicted", 1, "EX", 9999),
+                          ("FT.CREATE", "dropped", "SCHEMA", "n", "TAG"), ("DEL", "first"), ("UNLINK", "second"),
+                          ("FT.DROPINDEX", "dropped"), ("FUNCTION", "LOAD", LIBRARY)])
+        self.evict(node, "evicted")
+        for command in ("DEL", "UNLINK"):   # The second undo must not revert the first.
+            self.tool("undo", "--before", command, "--functions", "--yes")
+        self.assertEqual((sorted(node.ask("KEYS", "*")), node.ask("FT._LIST"), len(node.ask("FUNCTION", "LIST"))),
+                         ([b"first", b"second"], [], 1))
+        self.tool("undo", "--before", "UNDO", "--yes")
+        self.assertEqual(node.ask("KEYS", "*"), [b"first"])
+
+        node.ask_in_turn([("FUNCTION", "FLUSH"), ("FUNCTION", "LOAD", LIBRARY.replace("old", "new"))])
+        self.tool("undo", "--before", "FUNCTION FLUSH", "--yes")
+        self.assertEqual(len(node.ask("FUNCTION", "LIST")), 2)
+
+        # The advice for an earlier flush keeps later writes, too.
+        self.moment()
+        node.ask_in_turn([("FLUSHALL",), ("SET", "between", 1), ("FLUSHALL",)])
+        self.moment()
+        node.ask("SET", "later", 1)
+        said = self.tool("undo", "--before", "FLUSHALL", "--dry-run")
+        self.tool("undo", *re.findall("To undo both, .* use (.*)", said)[0].split(), "--yes")
+        self.assertEqual(sorted(node.ask("KEYS", "*")), [b"first", b"later"])
+
+    def test_a_backup_has_one_point_in_time_or_says_why_not(self) -> None:
+        self.create(4, replicas=1)
+        primaries = self.primaries()
+        replicas = [node for node in self.nodes if node not in primaries]
+        folders = (os.path.join(self.folder, str(number)) for number in range(9))
+
+        def back_up(*words: str) -> Tuple[str, Set[str]]:
+            """Returns the output, and the nodes that supplied the files."""
+            said = self.tool("backup", folder := next(folders), *words)
+            with open(os.path.join(folder, "cluster.json"), encoding="utf-8") as file:
+                description = json.load(file)
+            self.assertEqual(sum(shard["keys_about"] for shard in description["shards"]), len(DATA))
+            self.assertEqual("moment" in description, "cannot be captured at one point in time" not in said, said)
+            return said, {shard["node"] for shard in description["shards"]}
+        for denying, expected, words in (((), replicas, ()), (replicas, primaries, ("--allow-stale",))):
+            for node in denying:
+                node.ask("ACL", "SETUSER", "default", "-undo|export")
+            said, suppliers = back_up(*words)
+            self.assertIn("contains the data as of", said)
+            self.assertEqual(suppliers, set(map(str, expected)))
+        primaries[0].ask("ACL", "SETUSER", "default", "-undo|export")
+        self.assertRegex(back_up()[0], "one point in time: .*NOPERM.*can split cross-shard transactions")
+        primaries[1].ask("CONFIG", "SET", "appendonly", "no")
+        wait_until("it has no past", lambda: primaries[1].info("tarn_undo_earliest_ms") == "-1")
+        self.assertRegex(back_up()[0], "one point in time: .*needs appendonly yes")
 
     def test_an_undo_goes_on_after_a_failover_and_can_be_interrupted(self) -> None:
         self.create(3, replicas=2)
@@ -271,7 +361,7 @@ class Undo(Tools):
         refusals = node.ask_each([("UNDO", "DIFF", *("MATCH", "a") * count) for count in (64, 65)])
         self.assertRegex(" ".join(map(str, refusals)), "point in time is missing.* at most 64 times")
         self.write({b"": b"empty"})
-        self.assertEqual(json.loads(self.tool("diff", *words[:2], "--match", "a", "--match", "*", "--json"))["added"], 1)
+        self.assertEqual(json.loads(self.tool("diff", *words[:2], "--rollback", "--match", "a", "--match", "*", "--json"))["added"], 1)
 
     def test_transactions_that_the_moment_may_cut_are_named(self) -> None:
         self.tool("create", *[self.start(*IN_CLUSTER, "--enable-debug-command", "yes") for _ in range(3)],
@@ -316,6 +406,7 @@ class Undo(Tools):
                 (["--to", then, "--keys", os.devnull], 69, "contains no keys"), (["--to", then, "--match", ""], 64, "is empty"),
                 (["--to", then, "--keys", os.path.join(self.folder, "none")], 69, "cannot read"),
                 (["--to", then, "--db", 0, "--db", 1], 64, "only once"),
+                (["--before", "DEL", "--rollback", "--keep-newer"], 64, "not allowed with"),
                 (["--to", then, *(f"--match={number}" for number in range(65))], 64, "at most 64 times"),
                 (["--to", then, "--shard", "7"], 69, "matches no node"),
                 (["--to", then, "--node", self.start("--appendonly", "no")], 69, "needs appendonly yes")):

@@ -211,7 +211,7 @@ def new_parser() -> Parser:
     diff = verb("diff", "show which keys have changed since a point in time", common)
     undo_options.add_choice_options(diff)
     diff.add_argument("--json", action="store_true", help="print the output as JSON")
-    undo_options.add_choice_options(verb("undo", "restore all or selected keys to a point in time"))
+    undo_options.add_choice_options(verb("undo", "revert a command such as FLUSHALL, or roll keys back to a point in time"))
     verb("heal", "finish interrupted slot migrations, assign unowned slots, and redistribute replicas across shards, "
                  "hosts and zones", forcible)
     recover = verb("recover", "restore service after nodes are permanently lost: regain the majority, promote the best "

@@ -24,7 +24,7 @@ class Past(NamedTuple):
 
     slot: int                       # one of the shard's; it finds the primary after a failover
     then: Libraries
-    damaged: Optional[Libraries]    # at the end of the damage; only with --keep-newer
+    damaged: Optional[Libraries]    # at the end of the damage; None for a rollback
 
     def compare(self, now: Libraries) -> Dict[bytes, str]:
         """The kind of each library that is different now."""
@@ -42,11 +42,14 @@ class Functions:
         self._jobs, self._shards, self._slots = jobs, shards, slots
         self.steps = steps = self._find(goal)
         ends: Sequence[Optional[Step]] = [None] * len(steps)
-        if goal.keeps_newer:
+        if goal.until_ms:
             noted = [step.moment.note.time_ms for step in steps if step.moment.note]
-            ends = self._find(Goal(max([goal.until_ms or goal.time_ms, *noted]), goal.until_offsets))
-        self._pasts = jobs.all(lambda pair: Past(pair[0].slots[0], self._read(pair[0]),
-                                                 self._read(pair[1]) if pair[1] else None), list(zip(steps, ends)))
+            ends = self._find(Goal(max([goal.until_ms, *noted]), goal.until_offsets))
+
+        def read(step: Step, end: Optional[Step]) -> Past:
+            past = Past(step.slots[0], self._read(step), self._read(end) if end else None)
+            return past._replace(damaged=self._after_command(goal, step, past)) if goal.is_command_alone else past
+        self._pasts = jobs.all(lambda pair: read(*pair), list(zip(steps, ends)))
         self._found = jobs.all(self._compare, self._pasts)
 
     @property
@@ -103,6 +106,16 @@ class Functions:
         job = self._jobs.finish_newer(step.source.address, "restore function "
                                                            "libraries", "FIND", *step.moment.words, "FUNCTIONS")
         return {row[0]: row[1] for row in job.status["libraries"]}
+
+    def _after_command(self, goal: Goal, step: Step, past: Past) -> Libraries:
+        """The libraries that the command left. Every change of a library has a note, so they lasted until the next one."""
+        own, later = ([note for note in notes if note.command == "FUNCTION"] for notes in goal.notes_since(step.source))
+        if not own:
+            return past.then
+        if later:
+            return self._read(step._replace(moment=step.moment._replace(note=later[0])))
+        with self._link(past) as link:
+            return read_libraries(link)
 
     def _owner(self, past: Past) -> Node:
         for node in self._shards.owners({past.slot}):

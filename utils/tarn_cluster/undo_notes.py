@@ -7,6 +7,7 @@ from typing import Any, Dict, List, NamedTuple, Optional, Sequence, Tuple, Union
 
 from .link import NodeError, Word
 from .node import Node, count_text, printable
+from .search_indexes import Definition
 from .suggestion import suggest
 from .times import Point, moment_text
 from .undo_job import UndoJobs
@@ -14,6 +15,7 @@ from .undo_logs import EARLIEST, OFFSET, FormerLog, log_words
 
 CLOSE_MS = 10000                # notes of two shards that are at most so far apart are of one command
 FLUSHES = ("FLUSHALL", "FLUSHDB")
+INDEX_DROPPERS = (*FLUSHES, "SWAPDB", "FT.DROPINDEX")
 LARGE_KEYS_MIN = 1000           # a request that changes more keys is a bulk change
 FLUSH_CLOSE_MS = 60000          # people flush by hand, one node after the other
 EARLIER_MS = 300000             # the plan mentions notes of the same command that are so much older
@@ -49,6 +51,18 @@ class Note(NamedTuple):
         """The command has changed keys, functions or an index. The note of an undo precedes its writes, and cannot count
         them."""
         return self.keys > 0 or self.command in ("UNDO", "FUNCTION", "FT.DROPINDEX")
+
+    @property
+    def flushed_database(self) -> Optional[int]:
+        """The database of a FLUSHDB. Its arguments end with the database, unless that is 0."""
+        found = re.search(r"\(db (\d+)\)$", self.arguments)
+        return None if self.command != "FLUSHDB" else int(found[1]) if found else 0
+
+    def has_dropped(self, index: Definition) -> bool:
+        """Whether the command was aimed at this search index, or flushed keys in its database."""
+        if self.command == "FT.DROPINDEX":
+            return self.arguments.partition(" ")[0] == printable(index.name)
+        return self.command in FLUSHES and self.has_changed and self.flushed_database in (None, index.database)
 
 
 class Minute(NamedTuple):
@@ -205,6 +219,26 @@ class Goal:
         self.until_ms: Optional[int] = None     # the end of the damage, unless the damage is the command alone
         self.until_offsets = ""
         self.remarks: List[str] = []    # for the plan
+        self.database: Optional[int] = None     # the only one that the command can have changed, if that is known
+        self._notes: Dict[str, List[Note]] = {}     # around the command, by node ID
+
+    @property
+    def is_command_alone(self) -> bool:
+        """Whether only what one command has changed is reverted."""
+        return bool(self.command) and self.keeps_newer and not self.until_ms
+
+    def notes_since(self, node: Node) -> Tuple[List[Note], List[Note]]:
+        """The node's notes of the command, with those of the same transaction or script, and its later notes."""
+        own, notes = self.moment_at(node).note, self._notes.get(node.id, [])
+        if not own:
+            return [], []
+        return [note for note in notes if note.position == own.position], [note for note in notes if note.position > own.position]
+
+    def covers_index(self, node: Node, index: Definition) -> bool:
+        """Whether a search index that the node had at the recovery point belongs to what is reverted."""
+        own, later = self.notes_since(node)
+        return not self.is_command_alone or (any(note.command in INDEX_DROPPERS for note in own)
+                                             and not any(note.has_dropped(index) for note in later))
 
     def moment_at(self, node: Node) -> Moment:
         """The moment that a node goes back to."""
@@ -229,8 +263,8 @@ class Sought(NamedTuple):
     database: Optional[int] = None
 
     def fits(self, note: Note) -> bool:
-        """The arguments of FLUSHDB end with its database, unless that is 0. A large request over shards is noted
-        under its own name, and counts as EXEC, too. FUNCTION may come with its subcommand."""
+        """A large request over shards is noted under its own name, and counts as EXEC, too. FUNCTION may come with
+        its subcommand."""
         if self.command.startswith("FUNCTION "):
             return f"{note.command} {note.arguments}".upper().split()[:2] == self.command.split()
         is_large = max(note.keys, note.total_keys) > LARGE_KEYS_MIN
@@ -238,8 +272,7 @@ class Sought(NamedTuple):
             return note.command == "EXEC" or note.arguments.endswith("(in EXEC)")
         if note.command != self.command or self.command != "FLUSHDB" or self.database is None:
             return note.command == self.command
-        found = re.search(r"\(db (\d+)\)$", note.arguments)
-        return self.database == (int(found[1]) if found else 0)
+        return self.database == note.flushed_database
 
     def among(self, notes: Sequence[Note], latest: Note, undos: Sequence[Note] = ()) -> List[Note]:
         """One node's notes of the command, without those that an undo had dealt with before the latest one came.
@@ -263,6 +296,9 @@ class GoalBefore(Goal):
         self._own = {logs[0].id: self._choose(logs[0], found[logs[0].id]) for logs in shards}
         super().__init__(min(note.before_ms for note in self._own.values() if note))
         self.command = sought.command
+        self._notes.update((logs[0].id, history.notes) for logs, history in zip(shards, histories))
+        if "(in " not in self._latest.arguments:     # A transaction or script can also change other databases.
+            self.database = self._latest.flushed_database
         self._remark_on_others(found)
         older = [str(logs[0].address) for logs, history in zip(shards, histories) if history.parts is None]
         if not older:
@@ -278,6 +314,7 @@ class GoalBefore(Goal):
             history = read_history(self._jobs, node, since_ms)
             if name and history.parts is not None:
                 history = _with_parts(read_history(self._jobs, node, since_ms - EARLIER_MS, name), {name: self._latest})
+            self._notes[node.id] = history.notes
             self._own[node.id] = self._choose(node, self._candidates(node, history))
         note = self._own[node.id]
         return super().moment_at(node)._replace(time_ms=note.before_ms if note else self.time_ms, note=note)
@@ -310,11 +347,19 @@ class GoalBefore(Goal):
             has_later |= any(not before and note != own and not note.has_changed for note, before in zip(notes, is_before))
         if has_later and self._latest.has_changed:
             self.remarks.append(f"Ignoring a later {self.command} that changed no keys.")
-        if earlier:
-            self.remarks.append(f"Warning: another {self.command} changed "
-                                f"{count_text(sum(note.keys for note in earlier), 'key')} shortly before this one, and "
-                                "is not undone. To undo it as well, use --to "
-                                f"{moment_text(min(note.before_ms for note in earlier))}")
+        for database in sorted({note.flushed_database for note in earlier}, key=lambda number: number or 0):
+            self.remarks.append(self._earlier_text([note for note in earlier if note.flushed_database == database]))
+
+    def _earlier_text(self, notes: Sequence[Note]) -> str:
+        """Tells how to revert earlier runs of the command without losing later writes. A FLUSHDB has one database."""
+        database = notes[0].flushed_database
+        advice = f"To undo it as well, use --before {self.command}"
+        if database == self._latest.flushed_database:
+            end_ms = max(note.time_ms for note in self._own.values() if note)
+            advice = ("To undo both, and all writes between them, use "
+                      f"--to {moment_text(min(note.before_ms for note in notes))} --until {moment_text(end_ms)}")
+        return (f"Warning: another {self.command} changed {count_text(sum(note.keys for note in notes), 'key')} shortly "
+                f"before this one, and is not undone. {advice}" + ("" if database is None else f" --db {database}"))
 
 
 def latest_note(notes: Sequence[Note]) -> Optional[Note]:
@@ -329,6 +374,8 @@ def own_note(notes: Sequence[Note], latest: Note) -> Optional[Note]:
         return next((note for note in notes if note.name == latest.name), None)
     if latest.command == "FT.DROPINDEX":    # Without DD, only one shard has a note.
         notes = [note for note in notes if note.arguments == latest.arguments]
+    if not latest.transaction:
+        notes = [note for note in notes if note.flushed_database == latest.flushed_database]
     if latest.transaction:
         parts = [note for note in notes if note.transaction == latest.transaction]
         if parts:

@@ -88,13 +88,16 @@ def add_choice_options(parser: Parser) -> None:
     parser.epilog = TIME_TEXT
     moment = parser.add_mutually_exclusive_group(required=True)
     moment.add_argument("--to", "--at", dest="at", action=_Once, type=checked(parse_time), metavar="TIME",
-                        help="point in time to compare with or restore to")
+                        help="compare with this point in time, or roll back to it")
     moment.add_argument("--before", action=_Once, type=str.upper, metavar="COMMAND",
-                        help="use the point in time just before the latest COMMAND that `history` lists, such as FLUSHALL")
-    parser.add_argument("--keep-newer", action="store_true",
-                        help="keep keys that clients wrote after the unwanted change")
+                        help="revert the latest COMMAND that `history` lists, such as FLUSHALL, and keep all later writes")
+    later = parser.add_mutually_exclusive_group()
+    later.add_argument("--rollback", action="store_true",
+                       help="with --before, also discard all later writes to the selected keys, as --to does")
+    later.add_argument("--keep-newer", action="store_true",
+                       help="keep keys that clients wrote after the unwanted change; implied by --before and --until")
     parser.add_argument("--until", action=_Once, type=checked(parse_time), metavar="TIME",
-                        help="time at which the unwanted change ended, for --keep-newer; optional with --before")
+                        help="revert the writes up to this time, and keep all later ones")
     parser.add_argument("--match", action=_Patterns, default=(), metavar="PATTERN",
                         help="select only keys that match this glob pattern; repeat it to match any of several")
     parser.add_argument("--keys", action=_Once, metavar="FILE",
@@ -128,8 +131,9 @@ def check_options(parser: Parser, args: argparse.Namespace) -> None:
     is_of_functions = (args.before or "").partition(" ")[0] == "FUNCTION"
     args.only_functions |= is_of_functions and not has_keys
     args.functions |= args.only_functions or is_of_functions
-    if args.until and not args.keep_newer:
-        parser.error("--until needs --keep-newer")
+    if args.until and args.rollback:
+        parser.error("--until keeps later writes, and cannot be combined with --rollback")
+    args.keep_newer |= bool(args.until or args.before) and not args.rollback
     if args.keep_newer and args.at and not args.until:
         parser.error("--keep-newer with --to needs --until TIME, the time at which the unwanted change ended")
 
@@ -138,6 +142,7 @@ def add_backup_options(parser: Parser) -> None:
     """The option of `backup` that names a moment."""
     parser.epilog = TIME_TEXT
     parser.add_argument("--at", action=_Once, type=checked(parse_time), metavar="TIME",
-                        help="back up all shards as of this point in time (Tarn only)")
+                        help="back up all shards as of this point in time, or fail (default: now, where the nodes "
+                             "support it)")
     _add_trust_option(parser)
     parser.set_defaults(before=None, keys=None, shard=None)

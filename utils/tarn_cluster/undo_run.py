@@ -16,7 +16,7 @@ from typing import Dict, FrozenSet, Iterator, List, Mapping, NamedTuple, Optiona
 from .cancellation import Stopped
 from .effort import Amount
 from .link import Address, NodeError, RefusedError, Word
-from .node import named, slot_ranges
+from .node import Node, named, slot_ranges
 from .plan import ANCHOR
 from .search_indexes import Definition
 from .undo_job import FinalError, UndoJob, UndoJobs
@@ -31,7 +31,7 @@ FAILOVER_SECONDS_MAX = 60
 SAMPLES_MAX = 10
 PIECE_BYTES_MAX = 1 << 20
 DIFFERENT = ("missing", "changed", "added")
-KEPT = ("kept", "lost")         # with --keep-newer; the earlier content of the second kind stays lost
+KEPT = ("kept", "lost")         # except in a rollback; the earlier content of the second kind stays lost
 KINDS = (*DIFFERENT, "expired", "no_room", *KEPT)
 # Refusals that a failover or a restart causes.
 _PASSING = re.compile("READONLY|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|UNDO (STATUS|READ|WRITE)")
@@ -151,6 +151,10 @@ class Pass:
         if not self._goal.may_cut_transactions():
             self.transactions.clear()
 
+    def _is_spared(self, step: Step) -> bool:
+        """Whether the step has nothing to revert, because its shard did not run the command."""
+        return self._goal.is_command_alone and not step.moment.note
+
     def _collect_marks(self, steps: Sequence[Step], again: Set[int]) -> Tuple[Optional[Marks], Set[int]]:
         """Returns the marks for these steps, and the slots that are left for lack of them. Those are added to `again`
         if a node has failed."""
@@ -174,7 +178,7 @@ class Pass:
         """Answers the slots that are worth another round. In the first round, an owner that has the past takes the
         newer keys from its own log. That owner leaves each slot that has been away since."""
         def needs_marks(step: Step) -> bool:
-            return step.source is not step.owner or not is_first
+            return (step.source is not step.owner or not is_first) and not self._is_spared(step)
         again: Set[int] = set()
         marks, unknown = self._collect_marks(list(filter(needs_marks, steps)), again)
         steps = [step._replace(slots=slots) for step in steps if (slots := tuple(sorted(set(step.slots) - unknown)))]
@@ -213,12 +217,25 @@ class Pass:
     def _run_step(self, step: Step, marks: Optional[Marks]) -> Set[int]:
         """Answers the slots that the owner has left. Keys that lacked room get a second job if the first one has
         removed others, which may have come later in its order."""
+        if self._is_spared(step):
+            if self._existing is not None:
+                self._existing.update(self._choice.names(step.slots))   # Keys that were not looked up are not reported.
+            return set()
         words = [*self._slots_words(step), *self._choice.words(step.slots)]
         if self._goal.keeps_newer:
             words += ["KEEPNEWER", *(marks.words(step.owner, step.slots) if marks else self._goal.until_words(step.moment))]
-        job = self._run_job(step, words, is_last=False)
+        exact = ["DAMAGED"] if self._goal.is_command_alone else []
+        try:
+            job = self._run_job(step, [*words, *exact], is_last=False)
+            words += exact
+        except RefusedError as refusal:
+            if not exact or "syntax error" not in str(refusal):
+                raise
+            self._jobs.say(f"Warning: the older version on {step.owner.address} also reverts later evictions and undos of "
+                           "the selected keys.")
+            job = self._run_job(step, words, is_last=False)
         if ANCHOR in step.slots or ANCHOR not in self._choice.slots:    # Other shards have copies of the definitions.
-            self._read_indexes(job)
+            self._read_indexes(job, step.source)
         if "existing" not in job.status:
             self._existing = None
         elif (existing := self._existing) is not None:
@@ -226,9 +243,10 @@ class Pass:
                              if sign == "1"])
         return (self._run_job(step, words, is_last=True) if _has_made_room(job) else job).slots("left")
 
-    def _read_indexes(self, job: UndoJob) -> None:
-        """Takes the search indexes of the chosen databases from a finished job."""
+    def _read_indexes(self, job: UndoJob, source_node: Node) -> None:
+        """Takes the search indexes of the chosen databases from a finished job, as far as the undo covers them."""
         indexes = [Definition(*row) for row in job.status.get("indexes", ()) if self._choice.database in (None, row[0])]
+        indexes = [index for index in indexes if self._goal.covers_index(source_node, index)]
         sources = {(database, name): source for database, name, source in job.status.get("current_indexes", ())}
         self.indexes = indexes
         self.redefined_indexes = [index for index in indexes

@@ -101,9 +101,8 @@ def plan_lines(goal: Goal, steps: Sequence[Step]) -> List[str]:
         end = moment_text(goal.until_ms) if goal.until_ms else f"the {goal.command}"
         lines.append(f"Keys that clients wrote after {end} are kept.")
         if lacks_note and not goal.until_ms:
-            lines.append("Warning: --keep-newer keeps all client writes on shards that did not run this "
-                         f"{goal.command}. If those shards were also affected, use --until TIME to specify when the "
-                         "unwanted change ended.")
+            lines.append(f"Shards that did not run this {goal.command} are not changed. If one of them ran it at another "
+                         "time, repeat the undo with --shard NODE.")
     elif lacks_note:
         lines.append(f"Warning: shards that did not run this {goal.command} are also rolled back. Use --shard NODE to "
                      "select a single shard.")
@@ -153,10 +152,10 @@ def name_lines(names: Sequence[str], count: int, is_short: bool) -> List[str]:
 
 
 def kept_lines(work: Pass, is_short: bool) -> List[str]:
-    """Counts the keys that --keep-newer leaves, and names those that the damage had hit."""
+    """Counts the newer keys that an undo leaves, and names those that the damage had hit."""
     lines = []
     if work.count(*KEPT):
-        lines.append(f"Written after the unwanted change, and kept: {count_text(work.count(*KEPT), 'key')}.")
+        lines.append(f"Changed later, and kept: {count_text(work.count(*KEPT), 'key')}.")
     if work.count("lost"):
         lost = sorted(key for tally in work.tallies.values() for key in tally.lost_keys)
         lines += [f"Warning: the earlier content of {count_text(work.count('lost'), 'kept key')} is not restored:",

@@ -162,9 +162,9 @@ def check_keeps_newer(nodes: Sequence[Node]) -> None:
     """Raises an error for the first node that cannot tell which keys were written since a moment."""
     for node in nodes:
         if FORMER_COUNT not in node.info:
-            raise NodeError(f"{node.address} runs an older Tarn without --keep-newer: upgrade it first")
+            raise NodeError(f"{node.address} runs an older Tarn that cannot keep later writes: upgrade it first")
         if node.info.get("aof_enabled") == "0":
-            raise NodeError(f"--keep-newer needs appendonly yes on {node.address}")
+            raise NodeError(f"keeping later writes needs appendonly yes on {node.address}")
 
 
 def check_patterns(nodes: Iterable[Node], patterns: Sequence[str]) -> None:

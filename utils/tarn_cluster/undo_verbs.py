@@ -16,7 +16,7 @@ from . import key_history
 from .backup_moment import MomentBackup
 from .backup_session import BackupSession
 from .command_line import NOT_FINISHED, agreed
-from .effort import Amount, size_text
+from .effort import Amount
 from .key_file import key_text, read_keys
 from .labels import Names
 from .link import Access, DatabaseLink, Link, NodeError, RefusedError
@@ -45,7 +45,9 @@ from .undo_shards import (Clock, Shards, check_fit, check_keeps_newer, check_pat
 
 # The options that a printed command repeats, besides each --match.
 REPEATED = ("keys", "db", "shard")
-NEWER_WARNING = "Warning: writes made after the unwanted change are also rolled back. Use {} to keep them."
+NEWER_WARNING = "Warning: writes made after the unwanted change are also rolled back. To keep them, {}."
+DELETION_NOTE = ("Missing keys are restored even if a client deleted them again after the unwanted change, because "
+                 "deleting a nonexistent key is not logged.")
 
 
 class UndoRun:
@@ -161,12 +163,11 @@ class UndoRun:
         asks = self.args.dry_run or not self.args.yes
         first = Pass("DIFF" if asks else "APPLY", self.jobs, self.shards, goal, choice)
         self._warnings += self._check_clocks(goal, _nodes_of([*first.steps, *functions.steps]))
-        self.say(f"This restores {self._choice_text(choice)} to {_goal_text(goal)}.",
+        self.say(_plan_text(goal, self._choice_text(choice)),
                  *plan_lines(goal, first.steps), *map(self._names, self._warnings),
                  *self._left_lines(first.left, "Warning: skipping"), *functions.lines())
         if not asks:
-            if not goal.keeps_newer:
-                self.say(NEWER_WARNING.format(_keep_options(goal)))
+            self.say(DELETION_NOTE if goal.keeps_newer else NEWER_WARNING.format(_keep_advice(goal)))
             return self._apply(first, goal, choice, functions)
         known = set(first.left)
         self._compare(first)
@@ -192,7 +193,7 @@ class UndoRun:
     def _undo_functions(self, functions: Functions, goal: Goal) -> int:
         """The same for the libraries of functions alone."""
         self._warnings += self._check_clocks(goal, _nodes_of(functions.steps))
-        self.say(f"This restores the function libraries to {_goal_text(goal)}. No keys are changed.",
+        self.say(f"{_plan_text(goal, 'the function libraries')} No keys are changed.",
                  *plan_lines(goal, functions.steps), *map(self._names, self._warnings), *functions.lines())
         if not functions.are_different or not agreed(self.args):
             return 0
@@ -206,14 +207,9 @@ class UndoRun:
         goal = self._read_goal(self.shards.owners(frozenset(range(SLOTS))))
         job = MomentBackup(self.jobs, self.shards, goal, session.location)
         self._warnings += self._check_clocks(goal, (node for source in job.sources for node in source.nodes))
-        self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].label}" for source in job.sources),
-                 *map(self._names, self._warnings))
+        self.say(*job.source_lines(), *map(self._names, self._warnings))
         seconds = session.run(job)
-        self.say(*map(self._names, job.notes),
-                 f"Saved {size_text(job.done.bytes)} from {count_text(len(job.sources), 'shard')} to "
-                 f"{session.location} in {seconds:.1f} s. The backup contains the data as of "
-                 f"{moment_text(goal.time_ms)}.",
-                 *transaction_lines(job.transactions))
+        self.say(*map(self._names, job.notes), *job.result_lines(seconds))
         return session.finish(job)
 
     # ---- what the user asks for ----
@@ -248,10 +244,12 @@ class UndoRun:
         goal = self._read_goal(self.shards.owners(choice.slots), choice.slots)
         if self.args.keep_newer:
             self._read_damage_end(goal, self.shards.owners(choice.slots))
+        if goal.is_command_alone and choice.database is None:
+            choice = choice._replace(database=goal.database)
         return choice, goal
 
     def _read_damage_end(self, goal: Goal, nodes: Sequence[Node]) -> None:
-        """Gives the goal what --keep-newer and --until say."""
+        """Makes the goal keep the writes after the command, or after --until."""
         check_keeps_newer(nodes)
         goal.keeps_newer = True
         if self.args.until:
@@ -358,7 +356,7 @@ class UndoRun:
 
     def _command_text(self, choice: Choice, *moment: str) -> str:
         """This undo with another moment. It names no node that was lost meanwhile."""
-        options = dict(vars(self.args))
+        options = dict(vars(self.args), db=choice.database)
         if self.shards.is_single or any(node.failed for node in self.shards.cluster.nodes.values()):
             living = [node.address for node in self.shards.owners(choice.slots) if not node.failed]
             if living:
@@ -398,10 +396,9 @@ class UndoRun:
             self.say(f"This {text}." if goal.keeps_newer else f"Warning: this {text}. Their newer values are lost.")
         if not goal.keeps_newer:
             self.say("Writes to the selected keys during the undo may also be rolled back.",
-                     NEWER_WARNING.format(_keep_options(goal)))
+                     NEWER_WARNING.format(_keep_advice(goal)))
         elif compared.count("missing"):
-            self.say("Missing keys are restored even if a client deleted them again after the unwanted change, "
-                     "because deleting a nonexistent key is not logged.")
+            self.say(DELETION_NOTE)
 
     def _remarks(self, work: Pass) -> List[str]:
         """Sentences about keys that stay as they are, and about transactions that the moment may cut."""
@@ -469,7 +466,7 @@ class UndoRun:
         self.jobs.client_name = RUN_NAME.format(began.time_ms)
 
         def say_way_back() -> None:
-            keeping = ("--keep-newer", "--until", began.text) if goal.keeps_newer else ()
+            keeping = ("--until", began.text) if goal.keeps_newer else ()
             self.say(f"To take this undo back: {self._command_text(choice, '--to', began.text, *keeping)}")
         say_way_back()
         lacks_functions = functions.are_different and not self._apply_functions(functions)
@@ -512,17 +509,23 @@ def _goal_text(goal: Goal) -> str:
     return f"just before {goal.command}" if goal.command else moment_text(goal.time_ms)
 
 
-def _keep_options(goal: Goal) -> str:
-    return "--keep-newer" if goal.command else "--keep-newer --until TIME"
+def _plan_text(goal: Goal, chosen: str) -> str:
+    """The first sentence of a plan."""
+    if goal.is_command_alone:
+        return f"This reverts {goal.command} for {chosen}."
+    return f"This {'restores' if goal.keeps_newer else 'rolls back'} {chosen} to {_goal_text(goal)}."
+
+
+def _keep_advice(goal: Goal) -> str:
+    return "omit --rollback" if goal.command else "add --until TIME, with the time at which that change ended"
 
 
 def _moment_options(goal: Goal) -> List[str]:
     """The options that name the same goal again. A second --before may find a newer note of a command that runs often,
     or of this undo. But only --before tells the command from the writes around it."""
-    is_command_alone = goal.keeps_newer and not goal.until_ms and goal.command != "UNDO"
-    is_before = goal.command in FLUSHES or is_command_alone
-    words = ["--before", goal.command] if is_before else ["--to", Point(goal.time_ms, goal.offsets).text]
-    if goal.keeps_newer:
-        until = Point(goal.until_ms or goal.time_ms, goal.until_offsets)
-        words += ["--keep-newer", *(() if is_command_alone else ("--until", until.text))]
-    return words
+    if goal.is_command_alone and goal.command != "UNDO":
+        return ["--before", goal.command]
+    until = ["--until", Point(goal.until_ms or goal.time_ms, goal.until_offsets).text] if goal.keeps_newer else []
+    if goal.command in FLUSHES:
+        return ["--before", goal.command, *(until or ["--rollback"])]
+    return ["--to", Point(goal.time_ms, goal.offsets).text, *until]
