@@ -1,4 +1,4 @@
-/* Three-way comparison of numbers, for sorting and searching. */
+/* Comparison of numbers. */
 #ifndef TARN_BASE_COMPARE_H
 #define TARN_BASE_COMPARE_H
 
@@ -9,5 +9,9 @@
  * for arm64 can generate a signed comparison of unsigned operands. tests/build-checks rejects that
  * form. */
 #define COMPARE(one, other) ((one) < (other) ? -1 : (one) > (other))
+
+/* Return the smaller and the larger of two numbers. They may evaluate their arguments twice. */
+#define SMALLER(one, other) ((one) < (other) ? (one) : (other))
+#define LARGER(one, other) ((one) > (other) ? (one) : (other))
 
 #endif

@@ -4,6 +4,7 @@
 #include "tests/integration/nodes.h"
 #include "tests/integration/replicas.h"
 
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <sys/stat.h>
@@ -194,12 +195,13 @@ static void recorder_end(struct recorder *recorder) {
 START_TEST(what_a_quorum_acknowledged_outlives_its_primary) {
     struct server nodes[SHARD_NODES];
     struct recorder recorder;
-    shard_start(nodes, 2, QUORUM);
+    const char *quorum = _i == 0 ? QUORUM : "--appendonly yes";
+    shard_start(nodes, 2, quorum);
     recorder_begin(&recorder, nodes, SHARD_NODES);
     recorder_expect_more(&recorder, 200);
     server_kill(&nodes[0]);
     recorder_expect_more(&recorder, 200);
-    node_restart(&nodes[0], QUORUM);
+    node_restart(&nodes[0], quorum);
     redisContext *client = server_connect(&nodes[0]);
     wait_for_link(client, true);
     redisFree(client);
@@ -212,7 +214,7 @@ END_TEST
 /* The replica is stopped, and its link cut, so that it lacks what its primary acknowledges last. */
 START_TEST(what_is_lost_without_a_quorum_is_kept_in_a_divergence_file) {
     struct server nodes[SHARD_NODES];
-    shard_start(nodes, 1, SLOW);
+    shard_start(nodes, 1, SLOW " --write-quorum 1");
     redisContext *client = server_connect(&nodes[0]);
     EXPECT(client, "+OK", "SET kept 1");
     EXPECT(client, ":1", "WAIT 1 0");
@@ -233,6 +235,91 @@ START_TEST(what_is_lost_without_a_quorum_is_kept_in_a_divergence_file) {
     EXPECT(client, "1", "GET kept");
     EXPECT(client, "nil", "GET lost");
     redisFree(client);
+    nodes_stop(nodes, SHARD_NODES);
+}
+END_TEST
+
+/* No replica leaves the in-sync set, and no reply times out, while a test looks at held replies. */
+#define PATIENT "--cluster-node-timeout 60000 --write-quorum-timeout 0"
+
+/* Sends a write whose reply must wait for a paused replica. Returns once the write has run. */
+static redisContext *send_held_write(const struct server *primary, const char *first) {
+    redisContext *writer = server_connect(primary);
+    redisContext *observer = server_connect(primary);
+    if (first != NULL) {
+        EXPECT(writer, "+OK", first);
+    }
+    const long long changes = info(observer, "rdb_changes_since_last_save");
+    client_send(writer, "INCR held");
+    eventually_int(info(observer, "rdb_changes_since_last_save"), >, changes);
+    redisFree(observer);
+    server_sleep_ms(100);
+    ck_assert_int_eq(poll(&(struct pollfd){.fd = writer->fd, .events = POLLIN}, 1, 0), 0);
+    return writer;
+}
+
+/* Returns the type of the next reply, and closes the connection. 0: the server has closed it. */
+static int take_reply_type(redisContext *client) {
+    redisReply *reply = NULL;
+    redisGetReply(client, (void **)&reply);
+    const int type = reply == NULL ? 0 : reply->type;
+    freeReplyObject(reply);
+    redisFree(client);
+    return type;
+}
+
+START_TEST(by_default_a_reply_waits_for_every_in_sync_replica_if_there_is_a_wal) {
+    struct server nodes[SHARD_NODES];
+    shard_start(nodes, 2, PATIENT " --appendonly no");
+    redisContext *client = server_connect(&nodes[0]);
+    EXPECT(client, "+OK", "SET cached 1");
+    server_pause(&nodes[2]);
+    EXPECT(client, "+OK", "SET cached 2");
+    EXPECT(client, "+OK", "CONFIG SET appendonly yes");
+    eventually_int(info(client, "aof_rewrite_in_progress") + info(client, "aof_rewrite_scheduled"),
+                   ==, 0);
+    ck_assert_int_eq(info(client, "tarn_cluster_quorum_is_auto"), 1);
+    redisContext *plain = send_held_write(&nodes[0], NULL);
+    redisContext *of_two = send_held_write(&nodes[0], "CLIENT QUORUM WRITE 2");
+    EXPECT(client, "+OK", "CLIENT QUORUM WRITE 1");
+    EXPECT(client, "+OK", "SET asynchronous 1");
+    server_resume(&nodes[2]);
+    ck_assert_int_eq(take_reply_type(plain), REDIS_REPLY_INTEGER);
+    ck_assert_int_eq(take_reply_type(of_two), REDIS_REPLY_INTEGER);
+    redisFree(client);
+    nodes_stop(nodes, SHARD_NODES);
+}
+END_TEST
+
+START_TEST(by_default_writes_continue_without_a_stalled_replica) {
+    struct server nodes[SHARD_NODES];
+    shard_start(nodes, 2, "--appendonly yes --write-quorum-timeout 0");
+    nodes_expect_voters(nodes, SHARD_NODES);
+    server_pause(&nodes[2]);
+    expect_of_shard(nodes, 2, "OK", "SET key value");
+    server_expect_log(&nodes[0], "leaves the in-sync set");
+    server_resume(&nodes[2]);
+    nodes_stop(nodes, SHARD_NODES);
+}
+END_TEST
+
+/* A demoted primary has no replicas to wait for. That must not release its replies. */
+START_TEST(a_demoted_primary_does_not_acknowledge_its_held_replies) {
+    struct server nodes[SHARD_NODES];
+    shard_start(nodes, 1, "--cluster-node-timeout 10000 --write-quorum-timeout 0 --appendonly yes");
+    nodes_expect_voters(nodes, SHARD_NODES);
+    redisContext *client = server_connect(&nodes[0]);
+    server_pause(&nodes[1]);
+    EXPECT(client, ":1", "CLIENT KILL TYPE replica");
+    redisFree(client);
+    redisContext *writer = send_held_write(&nodes[0], NULL);
+    server_pause(&nodes[0]);
+    server_resume(&nodes[1]);
+    expect_of_shard(&nodes[1], 1, "OK", "SET key since");
+    server_resume(&nodes[0]);
+    const int type = take_reply_type(writer);
+    ck_assert(type == 0 || type == REDIS_REPLY_ERROR);
+    ck_assert_str_eq(node_ask(&nodes[1], "EXISTS held").bytes, ":0");
     nodes_stop(nodes, SHARD_NODES);
 }
 END_TEST
@@ -640,7 +727,7 @@ int main(void) {
     Suite *suite = suite_create("cluster_failover");
     TCase *tcase = tcase_create("cluster_failover");
     tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
-    tcase_add_test(tcase, what_a_quorum_acknowledged_outlives_its_primary);
+    tcase_add_loop_test(tcase, what_a_quorum_acknowledged_outlives_its_primary, 0, 2);
     tcase_add_test(tcase, what_is_lost_without_a_quorum_is_kept_in_a_divergence_file);
     tcase_add_test(tcase, a_primary_that_is_to_end_makes_way_first);
     tcase_add_test(tcase, replicas_that_end_soon_after_each_other_leave_the_primary_serving);
@@ -657,6 +744,12 @@ int main(void) {
     tcase_add_test(tcase, a_replica_that_is_reset_drops_what_it_copied);
     tcase_add_test(tcase, a_command_that_outlasts_the_lease_is_answered);
     suite_add_tcase(suite, tcase);
+    TCase *automatic = tcase_create("auto");
+    tcase_set_timeout(automatic, UNIT_TIMEOUT_SECONDS);
+    tcase_add_test(automatic, by_default_a_reply_waits_for_every_in_sync_replica_if_there_is_a_wal);
+    tcase_add_test(automatic, by_default_writes_continue_without_a_stalled_replica);
+    tcase_add_test(automatic, a_demoted_primary_does_not_acknowledge_its_held_replies);
+    suite_add_tcase(suite, automatic);
     TCase *coming = tcase_create("coming");
     tcase_set_timeout(coming, UNIT_TIMEOUT_SECONDS);
     tcase_add_test(coming,

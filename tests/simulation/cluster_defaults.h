@@ -30,6 +30,9 @@ static inline struct member_settings defaults_vary(uint64_t seed) {
     if (random_below(&random, 3) == 0) {
         settings.voters = random_below(&random, 2) == 0 ? 3 : 5;
     }
+    if (random_below(&random, 3) == 0) {
+        settings.awaits_heirs = false;
+    }
     return settings;
 }
 

@@ -164,6 +164,36 @@ static uint32_t holders(const struct node *node, size_t position) {
     return count;
 }
 
+/* Returns the length of the log that write-quorum auto acknowledges. */
+static uint64_t kept_by_heirs(struct node *node) {
+    struct server *server = &node->server;
+    struct quorum *reports = &server->reports;
+    for (uint32_t i = 0; i < reports->heirs.local_count; i++) {
+        const struct node *heir = world_find_from(node, &server->heirs[i]);
+        struct quorum_member member = {};
+        if (heir != nullptr && server->follower_heard[heir->number] != 0) {
+            member.is_connected = true;
+            member.written = server->follower_position[heir->number];
+            memcpy(member.node_id, server->heirs[i].bytes, QUORUM_NODE_ID_BYTES);
+        }
+        if (member.written != reports->members[i].written ||
+            memcmp(member.node_id, reports->members[i].node_id, QUORUM_NODE_ID_BYTES) != 0) {
+            quorum_report(reports, i, &member);
+        }
+    }
+    return quorum_position(reports, QUORUM_HEIRS, false);
+}
+
+/* The links of an earlier role have ended. */
+static void forget_reports(struct server *server) {
+    for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {
+        if (server->reports.members[i].is_connected) {
+            quorum_report(&server->reports, i, &(struct quorum_member){});
+        }
+    }
+    quorum_forget_kept(&server->reports);
+}
+
 /* Replies that have passed the end of their tick wait for the quorum alone, not for a lease. What
  * the log held before this node's time is shown by reads, once a quorum holds it: that counts, too.
  */
@@ -173,17 +203,19 @@ static void acknowledge(struct node *node) {
     const struct copy *copy = &server->copy;
     uint16_t quorum = server->quorum > world->quorum ? server->quorum : world->quorum;
     size_t end = server->tick.stage == TICK_NONE ? copy->count : server->tick.written;
+    const bool is_auto = world_is_auto(world);
+    const uint64_t kept = is_auto && server->acknowledged < end ? kept_by_heirs(node) : UINT64_MAX;
     while (server->acknowledged < end) {
         uint64_t write = copy->writes[server->acknowledged];
         if (!is_withheld(world, write)) {
-            if (holders(node, server->acknowledged) < quorum) {
+            if (holders(node, server->acknowledged) < quorum || kept <= server->acknowledged) {
                 break;
             }
             if (server->acknowledged >= server->began) {
                 world->acknowledged++;
                 server->confirmed_ms = world->now_ms;
             }
-            if (quorum >= 2) {
+            if (quorum >= 2 || is_auto) {
                 mark(world, write, world_shard(node));
             }
         }
@@ -231,6 +263,7 @@ static bool promote(struct node *node) {
     server->began = server->copy.count;
     server->acknowledged = 0;
     memset(server->follower_heard, 0, sizeof(server->follower_heard));
+    forget_reports(server);
     node->world->failovers++;
     return true;
 }
@@ -296,7 +329,7 @@ static void tick_run(struct node *node) {
     }
     bool reads = server->is_new || world_below(world, 16) == 0;
     server->is_new = false;
-    if (world->quorum >= 2 && !world->is_split && reads) {
+    if (world_keeps_writes(world) && !world->is_split && reads) {
         tick->has_read = true;
         tick->is_stale = !shows_promised(node);
     }
@@ -382,6 +415,7 @@ void server_start(struct node *node) {
                               .is_replica = true,
                               .standby = STANDBY_PROGRESS_NONE,
                               .synced_ms = node->world->now_ms};
+    quorum_init(&server->reports, nullptr, nullptr);
     replica_copy_begin(&server->state, true);
     act(server, role_step_loaded(&server->role));
 }
@@ -393,6 +427,8 @@ void server_take(struct node *node, const struct member_role *role, bool is_new)
     memcpy(server->peers, role->peers, role->peer_count * sizeof(role->peers[0]));
     server->heir_count = role->heir_count;
     memcpy(server->heirs, role->heirs, role->heir_count * sizeof(role->heirs[0]));
+    const struct quorum_heirs heirs = role_heirs_of(role);
+    quorum_set_heirs(&server->reports, &heirs, role->is_known);
     server->is_known = role->is_known;
     server->epoch_floor = role->epoch_floor;
     memset(server->withholds, 0, sizeof(server->withholds));
@@ -437,6 +473,7 @@ static size_t list_followers(const struct node *node, struct member_follower *fo
             followers[count++] =
                 (struct member_follower){.id = world->nodes[i].id,
                                          .position = server->follower_position[i],
+                                         .synced = server->follower_position[i],
                                          .applied = server->follower_applied[i],
                                          .partial_bytes = server->follower_partial[i],
                                          .heard_ms = world_clock(node) - ago_ms};

@@ -2,19 +2,21 @@
  * replica that copies its primary's log and applies it late, a gate that acknowledges what enough
  * members hold. What the server does about its role, its lease and promotions is decided by the
  * production code: node/cluster/role_step.h, node/worker/state/lease.h,
- * node/replication/following/replica_copy.h.
+ * node/replication/following/replica_copy.h. For write-quorum auto, core/replication/quorum.h
+ * decides which writes are acknowledged.
  *
  *   a tick: BEGUN --[requests run, which may take long]--> RAN --[a stop]--> STOPPED --[replies
  *           leave, or not]--> NONE
  *
  * The thread can be held up at each step. Of each reply that leaves it is checked
- *   - a read shows every write that a quorum (of two or more) had acknowledged when it ran
+ *   - a read shows every write that was acknowledged when it ran, except with write-quorum 1
  *   - it does not span a lease that was given up
  */
 #ifndef TARN_TESTS_SIMULATION_CLUSTER_SERVER_H
 #define TARN_TESTS_SIMULATION_CLUSTER_SERVER_H
 
 #include "core/cluster/member/member.h"
+#include "core/replication/quorum.h"
 #include "node/cluster/role_step.h"
 #include "node/replication/following/replica_copy.h"
 #include "tests/simulation/raft_network.h"
@@ -90,6 +92,7 @@ struct server {
     size_t peer_count;
     struct raft_id heirs[NETWORK_NODES_MAX]; /* for whom a move waits */
     size_t heir_count;
+    struct quorum reports; /* of the local heirs */
     uint64_t epoch_floor;
     bool is_known;
     bool withholds[NETWORK_NODES_MAX]; /* its WAL from that node */
@@ -134,7 +137,7 @@ void server_cut(struct node *node, size_t count);
 size_t server_kept(const struct node *node);
 /* Appends a write to the log of a primary, and returns its number. */
 uint64_t server_append(struct node *node);
-/* Whether a quorum of two or more has acknowledged the write. */
+/* Whether the write was acknowledged under a write-quorum other than 1. */
 bool server_has_promised(const struct world *world, uint64_t write);
 /* Whether every replica that could succeed the primary holds so many writes of its log. */
 bool server_heirs_hold(const struct node *node, size_t count);

@@ -376,7 +376,7 @@ static void fault(struct world *world) {
         break;
     default:
         if (node->member != NULL && node->role == MEMBER_REPLICA) {
-            /* Who takes over by force may lack what a quorum acknowledged. */
+            /* A forced successor may lack what a quorum of two acknowledged, but not with auto. */
             bool is_forced = world_below(world, 4) == 0 && world->quorum < 2;
             member_fail_over(node->member, WORLD_ANSWERS_MAX,
                              is_forced ? MEMBER_FORCE : MEMBER_HAND_OVER, world_clock(node));

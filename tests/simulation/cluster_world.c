@@ -205,6 +205,7 @@ static struct member_plan plan_of(struct node *node) {
     plan.settings.node_timeout_ms = world->node_timeout_ms;
     plan.settings.voters = world->voters;
     plan.settings.quorum = world->quorum;
+    plan.settings.awaits_heirs = world_is_auto(world);
     plan.settings.migrates_replicas = world->migrates_replicas;
     plan.settings.balance = world->balance;
     plan.settings.balance.weight = node->weight;
@@ -325,6 +326,7 @@ static void adopt_settings(struct world *world, struct member_settings settings)
     world->node_timeout_ms = settings.node_timeout_ms;
     world->voters = settings.voters;
     world->quorum = settings.quorum;
+    world->is_asynchronous = !settings.awaits_heirs;
     world->migrates_replicas = settings.migrates_replicas;
     world->balance = settings.balance;
 }

@@ -98,6 +98,7 @@ struct world {
     size_t made;                     /* nodes: those behind `count` take no part */
     struct member_settings settings; /* fields of the same name in the world take precedence */
     uint16_t quorum;
+    bool is_asynchronous; /* a quorum of 1 is write-quorum 1, and not auto */
     uint16_t voters;
     uint64_t node_timeout_ms; /* 0: the default */
     struct bus_observer observer;
@@ -124,7 +125,7 @@ struct world {
     bool refuses_cut_links;  /* ... or at once, and each dial is refused, as by some firewalls */
     uint64_t route_messages; /* probes, their answers and relayed messages that were sent */
     uint64_t writes;         /* the number of the last */
-    /* By number of the write: the shard in which a quorum of two or more acknowledged it, or 0. */
+    /* By number of the write: the shard in which it was acknowledged as safe, or 0. */
     uint64_t *promised;
     size_t promised_count;
     size_t promised_capacity;
@@ -146,6 +147,15 @@ bool world_that(struct world *world, bool holds, const char *what);
 uint64_t world_below(struct world *world, uint64_t bound);
 
 void world_start(struct node *node);
+static inline bool world_is_auto(const struct world *world) {
+    return world->quorum == 1 && !world->is_asynchronous;
+}
+
+/* Whether acknowledged writes must survive a failover. */
+static inline bool world_keeps_writes(const struct world *world) {
+    return world->quorum >= 2 || !world->is_asynchronous;
+}
+
 /* What the world has of voters and quorum becomes the node's. */
 void world_settings(struct node *node);
 void world_stop(struct node *node, bool loses_power);

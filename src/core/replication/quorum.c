@@ -1,6 +1,7 @@
 #include "core/replication/quorum.h"
 
 #include "base/assertion.h"
+#include "base/compare.h"
 #include "base/io/mutex_ranks.h"
 
 #include <string.h>
@@ -122,6 +123,44 @@ static uint32_t count_with_space(const struct quorum *quorum) {
     return is_any_lacking ? count : UINT32_MAX;
 }
 
+/* With the mutex. Returns what that replica holds, or 0 if it is not connected. */
+static uint64_t position_of(const struct quorum *quorum, const unsigned char *node_id,
+                            bool is_synced) {
+    ASSERT_HELD(&quorum->mutex);
+    uint64_t most = 0; /* a replica that has connected anew may have two links for a moment */
+    for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {
+        const struct quorum_member *member = &quorum->members[i];
+        uint64_t position = is_synced ? member->synced : member->written;
+        if (member->is_connected && position > most &&
+            memcmp(member->node_id, node_id, QUORUM_NODE_ID_BYTES) == 0) {
+            most = position;
+        }
+    }
+    return most;
+}
+
+/* Returns the position that the first `count` heirs hold. With the mutex. */
+static uint64_t kept_by(const struct quorum *quorum, uint32_t count, bool is_synced) {
+    uint64_t kept = UINT64_MAX;
+    for (uint32_t i = 0; i < count; i++) {
+        const uint64_t position = position_of(quorum, quorum->heirs.ids[i], is_synced);
+        kept = SMALLER(kept, position);
+    }
+    return kept;
+}
+
+/* Publishes the position of QUORUM_HEIRS, and returns whether it has changed. With the mutex. */
+static bool publish_kept(struct quorum *quorum, bool is_synced) {
+    struct quorum_kept *kept = &quorum->kept[is_synced];
+    const uint64_t position =
+        quorum->heirs.is_of_primary ? kept_by(quorum, quorum->heirs.local_count, is_synced) : 0;
+    if (position == UINT64_MAX) {
+        return publish_position(&kept->position, UINT64_MAX);
+    }
+    kept->highest = LARGER(kept->highest, position);
+    return publish_position(&kept->position, kept->highest);
+}
+
 /* Publishes the members' positions to readers that take no mutex. Returns whether a position or the
  * number of members has changed. With the mutex. */
 static bool publish(struct quorum *quorum) {
@@ -133,6 +172,8 @@ static bool publish(struct quorum *quorum) {
     }
     bool has_changed = publish_columns(&quorum->of_peers, &columns);
     has_changed |= atomic_exchange(&quorum->reachable, columns.count) != columns.count;
+    has_changed |= publish_kept(quorum, false);
+    has_changed |= publish_kept(quorum, true);
     columns_sort(quorum, false, &columns);
     has_changed |= publish_columns(&quorum->all, &columns);
     has_changed |= atomic_load(&quorum->connected) != columns.count;
@@ -172,14 +213,24 @@ void quorum_set_peers(struct quorum *quorum, const unsigned char (*peers)[QUORUM
     tell(quorum);
 }
 
-void quorum_set_heirs(struct quorum *quorum, const unsigned char (*heirs)[QUORUM_NODE_ID_BYTES],
-                      uint32_t count, bool is_known) {
+void quorum_set_heirs(struct quorum *quorum, const struct quorum_heirs *heirs, bool is_known) {
+    ASSERT(heirs->local_count <= heirs->count);
+    ASSERT(heirs->count <= QUORUM_MEMBERS_MAX);
     mutex_lock(&quorum->mutex);
-    quorum->heirs_count = count < QUORUM_MEMBERS_MAX ? count : QUORUM_MEMBERS_MAX;
-    if (quorum->heirs_count > 0) {
-        memcpy(quorum->heirs, heirs, quorum->heirs_count * sizeof(quorum->heirs[0]));
-    }
+    quorum->heirs = *heirs;
     atomic_store(&quorum->is_known, is_known);
+    tell(quorum);
+}
+
+void quorum_forget_kept(struct quorum *quorum) {
+    mutex_lock(&quorum->mutex);
+    for (int is_synced = 0; is_synced <= 1; is_synced++) {
+        struct quorum_kept *kept = &quorum->kept[is_synced];
+        kept->highest = 0;
+        if (atomic_load(&kept->position) != UINT64_MAX) {
+            publish_position(&kept->position, 0);
+        }
+    }
     mutex_unlock(&quorum->mutex);
 }
 
@@ -199,29 +250,9 @@ struct standby_progress quorum_standby(struct quorum *quorum) {
     return progress;
 }
 
-/* With the mutex. Returns what that replica holds, or 0 if it is not connected. */
-static uint64_t position_of(const struct quorum *quorum, const unsigned char *node_id,
-                            bool is_synced) {
-    ASSERT_HELD(&quorum->mutex);
-    uint64_t most = 0; /* a replica that has connected anew may have two links for a moment */
-    for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {
-        const struct quorum_member *member = &quorum->members[i];
-        uint64_t position = is_synced ? member->synced : member->written;
-        if (member->is_connected && position > most &&
-            memcmp(member->node_id, node_id, QUORUM_NODE_ID_BYTES) == 0) {
-            most = position;
-        }
-    }
-    return most;
-}
-
 uint64_t quorum_kept(struct quorum *quorum, bool is_synced) {
-    uint64_t kept = UINT64_MAX;
     mutex_lock(&quorum->mutex);
-    for (uint32_t i = 0; i < quorum->heirs_count; i++) {
-        uint64_t position = position_of(quorum, quorum->heirs[i], is_synced);
-        kept = position < kept ? position : kept;
-    }
+    const uint64_t kept = kept_by(quorum, quorum->heirs.count, is_synced);
     mutex_unlock(&quorum->mutex);
     return kept;
 }
@@ -261,8 +292,8 @@ static enum quorum_save save_of(const struct quorum *quorum, const unsigned char
 enum quorum_save quorum_saved(struct quorum *quorum, uint64_t id) {
     enum quorum_save state = QUORUM_SAVE_DONE;
     mutex_lock(&quorum->mutex);
-    for (uint32_t i = 0; i < quorum->heirs_count && state == QUORUM_SAVE_DONE; i++) {
-        state = save_of(quorum, quorum->heirs[i], id);
+    for (uint32_t i = 0; i < quorum->heirs.count && state == QUORUM_SAVE_DONE; i++) {
+        state = save_of(quorum, quorum->heirs.ids[i], id);
     }
     mutex_unlock(&quorum->mutex);
     return state;
@@ -302,16 +333,24 @@ static uint64_t position_in(const struct quorum_columns *columns, uint32_t repli
 }
 
 uint64_t quorum_position(const struct quorum *quorum, uint32_t peers, bool is_synced) {
-    return position_in(&quorum->of_peers, peers, is_synced);
+    return peers == QUORUM_HEIRS
+               ? atomic_load_explicit(&quorum->kept[is_synced].position, memory_order_acquire)
+               : position_in(&quorum->of_peers, peers, is_synced);
 }
 
 uint64_t quorum_transit_bytes(const struct quorum *quorum, uint32_t peers) {
     ASSERT(peers > 0);
-    return nth(quorum->transit_bytes, peers);
+    /* The slowest peer stands for the heirs. */
+    const uint32_t count = peers == QUORUM_HEIRS ? quorum_reachable(quorum) : peers;
+    return nth(quorum->transit_bytes, LARGER(count, 1));
 }
 
 uint32_t quorum_reachable(const struct quorum *quorum) {
     return (uint32_t)atomic_load(&quorum->reachable);
+}
+
+bool quorum_is_in_reach(const struct quorum *quorum, uint32_t peers) {
+    return peers == QUORUM_HEIRS || quorum_reachable(quorum) >= peers;
 }
 
 void quorum_look(struct quorum *quorum, int64_t now_ms) {

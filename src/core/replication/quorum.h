@@ -18,6 +18,10 @@
  *     quorum_position(). WAIT counts all but the remote copies.
  *  6. For WAIT and WAITAOF a member must also have applied the write. Clients of Redis rely on that
  *     when they read from a replica afterwards. A write quorum needs only the member's log.
+ *  7. For write-quorum auto, the count QUORUM_HEIRS stands for all heirs in the primary's site. Its
+ *     position does not go back within one log, because a later heir must catch up before it can
+ *     be elected. It advances only while the node is its shard's primary, and is unlimited only
+ *     while that primary has no heir.
  *
  * Whether members still follow this node is asked by questions, numbered upwards: links put the
  * last one to their replicas, and tell which each has answered. So what was asked after a read and
@@ -37,6 +41,8 @@
 
 /* Links to replicas at one time; more are to be refused. */
 #define QUORUM_MEMBERS_MAX 32
+/* In place of a number of peers: see rule 7. */
+constexpr uint32_t QUORUM_HEIRS = QUORUM_MEMBERS_MAX + 1;
 /* quorum_heard_ms() of a count that is not there. */
 #define QUORUM_NEVER_HEARD INT64_MIN
 /* quorum_lacking_ms() of a count that is there. */
@@ -71,14 +77,28 @@ struct quorum_demand {
     bool is_synced;    /* the offset must be synced to disk, not only written */
 };
 
+/* The replicas that could succeed this node. */
+struct quorum_heirs {
+    unsigned char ids[QUORUM_MEMBERS_MAX][QUORUM_NODE_ID_BYTES];
+    uint32_t count;
+    uint32_t local_count; /* the first ones are in this node's site */
+    bool is_of_primary;   /* the cluster has made this node a primary; otherwise there are none */
+};
+
+/* What all local heirs have had. */
+struct quorum_kept {
+    uint64_t highest;               /* so far, in this log */
+    atomic_uint_least64_t position; /* the same, or UINT64_MAX on a primary without heirs */
+};
+
 struct quorum {
     struct mutex mutex; /* of what is told: members, peers */
     struct quorum_member members[QUORUM_MEMBERS_MAX];
     unsigned char peers[QUORUM_MEMBERS_MAX][QUORUM_NODE_ID_BYTES];
     uint32_t peers_count;
     bool has_peers; /* else all members are */
-    unsigned char heirs[QUORUM_MEMBERS_MAX][QUORUM_NODE_ID_BYTES];
-    uint32_t heirs_count;
+    struct quorum_heirs heirs;
+    struct quorum_kept kept[2]; /* written, synced */
     struct quorum_demand demand;
     struct standby_progress standby;
     atomic_bool is_known;
@@ -112,10 +132,11 @@ void quorum_report(struct quorum *quorum, uint32_t member, const struct quorum_m
  * not. */
 void quorum_set_peers(struct quorum *quorum, const unsigned char (*peers)[QUORUM_NODE_ID_BYTES],
                       uint32_t count);
-/* For slots that move here: the replicas that could succeed this node, and whether the whole
- * cluster knows it (struct member_role). */
-void quorum_set_heirs(struct quorum *quorum, const unsigned char (*heirs)[QUORUM_NODE_ID_BYTES],
-                      uint32_t count, bool is_known);
+/* Sets the heirs. For slots that move here, also tells whether the whole cluster knows this node
+ * (struct member_role). */
+void quorum_set_heirs(struct quorum *quorum, const struct quorum_heirs *heirs, bool is_known);
+/* The node has another log, so the position of QUORUM_HEIRS starts again. */
+void quorum_forget_kept(struct quorum *quorum);
 /* The position that all heirs hold, written or synced: 0 if one of them is not connected,
  * UINT64_MAX if there is none. Takes the mutex. */
 uint64_t quorum_kept(struct quorum *quorum, bool is_synced);
@@ -137,12 +158,16 @@ struct standby_progress quorum_standby(struct quorum *quorum);
 void quorum_set_primary(struct quorum *quorum, bool is_primary);
 bool quorum_is_primary(const struct quorum *quorum);
 
-/* What so many peers hold at least, written or synced; with 0 peers, everything. */
+/* What so many peers, or QUORUM_HEIRS, hold at least, written or synced; with 0 peers,
+ * everything. */
 uint64_t quorum_position(const struct quorum *quorum, uint32_t peers, bool is_synced);
 /* Estimates by how much distance alone holds back quorum_position(), for at least one peer. */
 uint64_t quorum_transit_bytes(const struct quorum *quorum, uint32_t peers);
 /* How many peers are connected. */
 uint32_t quorum_reachable(const struct quorum *quorum);
+/* Whether so many peers are connected. QUORUM_HEIRS count as connected, because an heir without a
+ * link soon leaves the in-sync set. */
+bool quorum_is_in_reach(const struct quorum *quorum, uint32_t peers);
 /* Notes the time if peers came or went: to be called when progress() is, and before a reply begins
  * to wait. Cheap if there is no news. */
 void quorum_look(struct quorum *quorum, int64_t now_ms);
@@ -165,9 +190,11 @@ uint32_t quorum_heard_since(const struct quorum *quorum, int64_t since_ms);
 /* The time at which or after which so many were heard last; or QUORUM_NEVER_HEARD. */
 int64_t quorum_heard_ms(const struct quorum *quorum, uint32_t replicas);
 
-/* Whether a peer lacks disk space, and fewer than `peers` others are connected. */
+/* Whether a peer lacks disk space, and fewer than `peers` others are connected. QUORUM_HEIRS
+ * never lack space, because a full replica leaves the in-sync set. */
 static inline bool quorum_lacks_space(const struct quorum *quorum, uint32_t peers) {
-    return atomic_load_explicit(&quorum->with_space, memory_order_relaxed) < peers;
+    return peers != QUORUM_HEIRS &&
+           atomic_load_explicit(&quorum->with_space, memory_order_relaxed) < peers;
 }
 
 /* Somebody waits for reports: links whose replicas report only when asked are to ask them. */

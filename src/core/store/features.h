@@ -27,6 +27,7 @@
  *   13     0.5.0  stand-ins: their flags in the listings, and the change that releases one; a
  *                 replica's report of its disk space
  *   14     0.5.0  definitions of search indexes, as effects and in images; searches over shards
+ *   15     0.6.0  the override write-quorum auto
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new
@@ -52,8 +53,9 @@ enum {
     FEATURES_AGING = 12,
     FEATURES_REPAIRS = 13,
     FEATURES_SEARCH = 14,
+    FEATURES_DEFAULTS = 15,
     FEATURES_DATA = FEATURES_DOCUMENTS, /* the highest level of a type or of its commands */
-    FEATURES_KNOWN = FEATURES_SEARCH,   /* by this version */
+    FEATURES_KNOWN = FEATURES_DEFAULTS, /* by this version */
 };
 
 #endif

@@ -588,17 +588,15 @@ static void targets_set(struct cluster_member *part) {
     cluster_links_set_targets(part->links, part->targets, count);
 }
 
-/* Sets the timer for the next step. With two sites, readings may be due between heartbeats. */
+/* Sets the timer for the next step. Readings may be due between heartbeats. */
 static void timer_arm(struct cluster_member *part) {
     uint64_t due_ms = member_tick_ms(part->member);
     uint64_t links_ms = cluster_links_due_ms(part->links);
     due_ms = links_ms < due_ms ? links_ms : due_ms;
     const uint64_t deletions_ms = cluster_deletions_due_ms(part->deletions);
     due_ms = deletions_ms < due_ms ? deletions_ms : due_ms;
-    if (map_has_standby(member_map(part->member))) {
-        const uint64_t reading_ms = part->reported_ms + member_reading_period_ms(part->member);
-        due_ms = reading_ms < due_ms ? reading_ms : due_ms;
-    }
+    const uint64_t reading_ms = part->reported_ms + member_reading_period_ms(part->member);
+    due_ms = reading_ms < due_ms ? reading_ms : due_ms;
     uint64_t now = now_ms(part);
     if (due_ms != part->timer_ms) {
         part->timer_ms = due_ms;

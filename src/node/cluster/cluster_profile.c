@@ -1,5 +1,6 @@
 #include "node/cluster/cluster_profile.h"
 
+#include "base/numbers.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/cluster_links.h"
 #include "node/config/config.h"
@@ -9,6 +10,19 @@
 static void option_found(void *digest, struct span name, struct span value) {
     (void)name;
     *(uint64_t *)digest = profile_digest_of(value);
+}
+
+/* Nodes of 0.5.0 must compare write-quorum auto as 1. So that option's digest is of the number of
+ * nodes, and its exact value takes the last place, which those nodes leave unknown. */
+static void split_quorum(struct cluster_profile *source, const struct server *server) {
+    const unsigned flags = config_row(server->config, span_of_string("write-quorum"))->flags;
+    uint64_t *digest = &source->options[(flags >> OPTION_CRITICAL_SHIFT) - 1];
+    uint64_t *exact = &source->options[PROFILE_DIGESTS - PROFILE_OPTIONS - 1];
+    ASSERT(*exact == 0);
+    *exact = *digest;
+    char nodes[NUMBER_TEXT_BYTES_MAX];
+    const size_t length = number_format(nodes, worker_options_quorum(&server->options->worker));
+    *digest = profile_digest_of(span_of(nodes, length));
 }
 
 struct cluster_profile cluster_profile_read(const struct server *server) {
@@ -30,6 +44,7 @@ struct cluster_profile cluster_profile_read(const struct server *server) {
             ASSERT(source.options[number - 1] != 0);
         }
     }
+    split_quorum(&source, server);
     return source;
 }
 

@@ -228,14 +228,10 @@ static void peers_set(struct cluster_role *role, const struct member_role *told)
     quorum_set_peers(&role->server->node.quorum, peers, count);
 }
 
-/* Tells moves of slots which replicas they must wait for. */
+/* Tells moves of slots and write-quorum auto which replicas they must wait for. */
 static void heirs_set(struct cluster_role *role, const struct member_role *told) {
-    unsigned char heirs[QUORUM_MEMBERS_MAX][QUORUM_NODE_ID_BYTES];
-    uint32_t count = 0;
-    for (size_t i = 0; i < told->heir_count && count < QUORUM_MEMBERS_MAX; i++) {
-        memcpy(heirs[count++], told->heirs[i].bytes, QUORUM_NODE_ID_BYTES);
-    }
-    quorum_set_heirs(&role->server->node.quorum, heirs, count, told->is_known);
+    const struct quorum_heirs heirs = role_heirs_of(told);
+    quorum_set_heirs(&role->server->node.quorum, &heirs, told->is_known);
 }
 
 /* Tells the replicator which members it must not feed. A node without a role feeds none. It keeps

@@ -22,11 +22,14 @@ static struct balance_settings balance_read(const struct cluster_options *option
 
 struct member_settings member_options_read(const struct options *options) {
     const struct cluster_options *cluster = &options->cluster;
-    const int64_t quorum = options->worker.write_quorum;
+    const struct worker_options *worker = &options->worker;
     struct member_settings settings = {
         .node_timeout_ms = (uint64_t)cluster->node_timeout_ms,
         .voters = small(cluster->voters),
-        .quorum = small(quorum < 1 ? 1 : quorum),
+        .quorum = small(worker_options_quorum(worker)),
+        .awaits_heirs = worker->write_quorum == WRITE_QUORUM_AUTO && options->server.appendonly,
+        .syncs_always = options->server.appendfsync == APPEND_FSYNC_ALWAYS,
+        .quorum_timeout_ms = (uint64_t)worker->write_quorum_timeout,
         .min_replicas = options->worker.min_replicas_max_lag == 0
                             ? 0
                             : small(options->worker.min_replicas_to_write),

@@ -1,5 +1,7 @@
 #include "node/cluster/role_step.h"
 
+#include "base/compare.h"
+
 #include <string.h>
 
 static bool role_equal(const struct role *one, const struct role *other) {
@@ -77,6 +79,18 @@ unsigned role_step_take(struct role_step *step, const struct member_role *told, 
     step->peer_count = told->kind == MEMBER_PRIMARY ? told->peer_count : 0;
     unsigned actions = show_lease(step, now_ms);
     return actions | visit(step);
+}
+
+struct quorum_heirs role_heirs_of(const struct member_role *told) {
+    struct quorum_heirs heirs = {
+        .count = (uint32_t)SMALLER(told->heir_count, QUORUM_MEMBERS_MAX),
+        .local_count = (uint32_t)SMALLER(told->local_heir_count, QUORUM_MEMBERS_MAX),
+        .is_of_primary = told->kind == MEMBER_PRIMARY,
+    };
+    for (uint32_t i = 0; i < heirs.count; i++) {
+        memcpy(heirs.ids[i], told->heirs[i].bytes, QUORUM_NODE_ID_BYTES);
+    }
+    return heirs;
 }
 
 unsigned role_step_loaded(struct role_step *step) {

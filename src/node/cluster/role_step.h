@@ -19,6 +19,7 @@
 #define TARN_CLUSTER_ROLE_STEP_H
 
 #include "core/cluster/member/member.h"
+#include "core/replication/quorum.h"
 #include "node/worker/state/lease.h"
 
 /* How long a request waits for a lease that has ended. */
@@ -74,6 +75,8 @@ struct role_step {
 
 /* The cluster gives the node a role. */
 unsigned role_step_take(struct role_step *step, const struct member_role *told, uint64_t now_ms);
+/* Returns the replicas for which slot migrations and write-quorum auto wait in that role. */
+struct quorum_heirs role_heirs_of(const struct member_role *told);
 /* The cluster gives, renews or ends (0) the lease of a primary. */
 unsigned role_step_lease(struct role_step *step, uint64_t until_ms, uint64_t now_ms);
 /* The data is there, and the workers run. */

@@ -109,10 +109,11 @@ static bool change_cold(void *context, struct buffer *error) {
 /* The log is switched behind the reply, as redis-server does, which rewrites first. An override
  * may arrive during startup. The saving rules then switch the log once the data is loaded. */
 static bool change_appendonly(void *context, struct buffer *error) {
-    const struct server *server = context;
+    struct server *server = context;
     struct saving *saving = atomic_load(&server->saving);
     if (saving == NULL || node_has_flag(&server->node, NODE_IS_LOADING)) {
         if (server->is_applying_overrides) {
+            cluster_options_changed(server);
             return change_cold(context, error);
         }
         buffer_append_string(error, "The data set is being loaded.");
@@ -122,18 +123,20 @@ static bool change_appendonly(void *context, struct buffer *error) {
         return false;
     }
     saving_request(saving, server->options->server.appendonly ? SAVING_LOG_ON : SAVING_LOG_OFF);
+    cluster_options_changed(server); /* write-quorum auto */
     return true;
 }
 
 /* Tells the log how it is to write: appendfsync and log-direct. */
 static bool change_log_writing(void *context, struct buffer *error) {
-    const struct server *server = context;
+    struct server *server = context;
     const struct node_state *state = node_state(&server->node);
     (void)error;
     if (state->log != NULL && state->log_gates) {
         oplog_set_sync(state->log, saving_sync(&server->options->server));
         oplog_set_direct(state->log, saving_direct(&server->options->server));
     }
+    cluster_options_changed(server); /* write-quorum auto */
     return true;
 }
 
@@ -386,6 +389,7 @@ static const struct {
     {"latency-monitor-threshold", change_workers},
     {"latency-tracking", change_workers},
     {"write-quorum", change_workers},
+    {"write-quorum-timeout", change_cluster},
     {"min-replicas-to-write", change_cluster},
     {"min-replicas-max-lag", change_cluster},
     {"cluster-node-timeout", change_node_timeout},

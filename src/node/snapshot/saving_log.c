@@ -12,6 +12,7 @@
 #include "node/worker/slots/applying.h"
 #include "node/worker/state/progress.h"
 #include "node/worker/store/recording.h"
+#include "node/worker/tick/worker_setup.h"
 
 /* Of a log in memory: so many to the backlog, of sizes between these. */
 #define SAVING_MEMORY_SEGMENTS 4
@@ -337,6 +338,7 @@ static void let_log_gate(void *context) {
         gate_append(saving->server->node.workers[i]);
         gate_follow(saving->server->node.workers[i]);
     }
+    worker_configure_all(&saving->server->node); /* write-quorum auto takes effect. */
 }
 
 /* Makes HOME the directory that startup uses, and records this server as the owner of its names. */

@@ -360,8 +360,7 @@ static enum difference_status confirm(struct lane *lane) {
     const bool is_synced = state->log_gates && oplog_syncs_always(state->log);
     if (state->log_gates && oplog_safe_position(state->log) < lane->appended) {
         lane->obstacle = "the append-only log cannot be written";
-    } else if (quorum_position(&node->quorum, node_write_quorum(node) - 1, is_synced) <
-               lane->appended) {
+    } else if (node_quorum_position(node, node_write_quorum(node), is_synced) < lane->appended) {
         lane->obstacle = "too few replicas are acknowledging writes";
     } else {
         return DIFFERENCE_DONE;

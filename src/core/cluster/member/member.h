@@ -27,6 +27,9 @@
  *  6. A member that leaves a set which is then too small for the quorum becomes a reserve. No write
  *     is confirmed from then on, so 1 and 3 hold for the set and the reserves together. A reserve
  *     promises nothing: a primary with reserves also needs a lease of the voters.
+ *  7. With write-quorum auto, each acknowledged write is held by all members in the primary's site.
+ *     Replies wait for a replica from before its last mark is taken until the entry that removes it
+ *     is applied: role.heirs.
  *
  * From within a callback the member must not be called. Blocks on the disk. One owner, one thread.
  */
@@ -84,6 +87,7 @@ struct member_role {
      * or joining the in-sync set. All of them must have a slot before it moves here. */
     const struct raft_id *heirs;
     size_t heir_count;
+    size_t local_heir_count; /* they come first; write-quorum auto waits only for them */
     /* Of a primary: replicas that must get none of its WAL, because their data may be newer. */
     const struct raft_id *withheld;
     size_t withheld_count;
@@ -158,10 +162,13 @@ struct member_outlet {
 struct member_settings {
     uint64_t node_timeout_ms; /* cluster-node-timeout, if somebody has set it, else 0. See below. */
     uint16_t voters;          /* cluster-voters: 3, 5 or 7; 0: as many as can be */
-    uint16_t quorum;          /* write-quorum */
-    uint16_t min_replicas;    /* min-replicas-to-write, if it is in effect */
-    bool no_failover;         /* cluster-replica-no-failover */
-    bool migrates_replicas;   /* cluster-allow-replica-migration */
+    uint16_t quorum;          /* write-quorum; 1 for auto */
+    bool awaits_heirs;        /* write-quorum auto is in effect: member_lag.h */
+    bool syncs_always;        /* appendfsync always */
+    uint64_t quorum_timeout_ms; /* write-quorum-timeout */
+    uint16_t min_replicas;      /* min-replicas-to-write, if it is in effect */
+    bool no_failover;           /* cluster-replica-no-failover */
+    bool migrates_replicas;     /* cluster-allow-replica-migration */
     uint16_t migration_barrier;
     struct capacity_options memory;
     struct balance_settings balance;

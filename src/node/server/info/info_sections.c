@@ -8,6 +8,7 @@
 #include "base/units.h"
 #include "core/commands/redis_version.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/member_options.h"
 #include "node/config/config_overrides.h"
 #include "node/config/process.h"
 #include "node/moves/migrate/migrate.h"
@@ -479,7 +480,7 @@ static int64_t quorum_lowered_from(const struct server *server) {
     int64_t intended = 0;
     config_get(server->config, &name, 1, take_integer, &intended);
     const int64_t quorum = intended != 0 ? intended : own_integer(server->config, "write-quorum");
-    if (quorum > options->write_quorum) {
+    if (quorum > worker_options_quorum(options)) {
         return quorum;
     }
     const int64_t replicas = own_integer(server->config, "min-replicas-to-write");
@@ -499,6 +500,8 @@ void info_cluster(struct buffer *info, struct server *server) {
     info_bool(info, "tarn_cluster_is_rolled_back", cluster.is_rolled_back);
     info_unsigned(info, "tarn_cluster_voters", cluster.voters);
     info_unsigned(info, "tarn_cluster_quorum", cluster.quorum);
+    info_bool(info, "tarn_cluster_quorum_is_auto",
+              member_options_read(server->options).awaits_heirs);
     info_signed(info, "tarn_cluster_quorum_lowered_from", quorum_lowered_from(server));
     info_unsigned(info, "tarn_cluster_recent_restarts",
                   restarts_count_recent(&server->seat->restarts, clock_wall_ms()));

@@ -182,7 +182,13 @@ static void add_option(struct cluster_plan *plan, const struct option *row, stru
     config_complete_value(plan->server->config, row,
                           find_planned(plan, &planned) ? &planned.value : NULL, text, &value);
     change.value = buffer_span(&value);
-    add_change(plan, change);
+    if (span_is(change.name, "write-quorum") && span_is(change.value, "auto") &&
+        atomic_load(&plan->server->node.features.known) < FEATURES_DEFAULTS) {
+        plan_refuse(plan, "Cannot store write-quorum auto in the cluster, because some nodes run a "
+                          "version before 0.6.0 or are down. Upgrade or start them first");
+    } else {
+        add_change(plan, change);
+    }
     buffer_free(&value);
 }
 

@@ -115,7 +115,7 @@ static enum condition condition_of(const struct server *server) {
 
 void health_cron(struct server *server) {
     const struct node *node = &server->node;
-    const uint32_t own = (uint32_t)node->options->write_quorum;
+    const uint32_t own = worker_options_quorum(node->options);
     const uint32_t agreed = node->cluster == NULL ? 0 : node->cluster->quorum;
     atomic_store(&server->write_quorum, own > agreed ? own : agreed);
     atomic_store(&server->lacks_min_replicas, !admission_has_replicas(node));

@@ -39,15 +39,18 @@ static bool syncer_is_behind(const struct worker *worker, uint64_t size_bytes) {
  * own window is full, so its syncs count too. That applies only in a cluster, because a Redis
  * replica syncs once a second regardless of its backlog. */
 static bool quorum_is_behind(const struct node *node, uint32_t members, uint64_t size_bytes) {
-    if (members <= 1 || quorum_reachable(&node->quorum) < members - 1) {
+    if (members <= 1 || !quorum_is_in_reach(&node->quorum, members - 1)) {
         return false;
     }
-    const uint64_t written = quorum_position(&node->quorum, members - 1, false);
-    const uint64_t synced = quorum_position(&node->quorum, members - 1, true);
+    const uint64_t written = node_quorum_position(node, members, false);
+    if (written == UINT64_MAX) {
+        return false; /* There is no heir. */
+    }
+    const uint64_t synced = node_quorum_position(node, members, true);
     const uint64_t end = oplog_open_position(node_state(node)->log);
     const uint64_t transit = quorum_transit_bytes(&node->quorum, members - 1);
     return (end >= written + WINDOW_BYTES_MIN && end >= written + WINDOW_GAIN * transit) ||
-           (node->cluster != NULL && synced != 0 && synced + transit < end &&
+           (node->cluster != NULL && synced != 0 && synced < end && transit < end - synced &&
             !backlog_fits(OPLOG_UNSYNCED_BYTES_MAX, end - synced - transit, size_bytes));
 }
 

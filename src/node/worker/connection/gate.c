@@ -46,6 +46,7 @@ void gate_follow_log(struct worker *worker) {
         rebase_last_change(node, connection);
     }
     quorum_gate_void(worker);
+    quorum_forget_kept(&node->quorum);
     read_leases_follow_log(node);
 }
 

@@ -14,6 +14,7 @@
 #include "node/worker/state/trackers.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
 /* The watermark of read leases that a reply waits for. */
@@ -73,13 +74,12 @@ struct quorum_gate {
 
 #define MARKS_MIN 8
 #define NOT_LEASED (-1)
-#define UNKNOWN_OUTCOME                                                                            \
-    "NOQUORUM %u nodes did not acknowledge the write in time: the outcome is unknown"
+#define UNKNOWN_OUTCOME "NOQUORUM %s did not acknowledge the write in time: the outcome is unknown"
 #define NOT_HELD                                                                                   \
-    "NOQUORUM %u nodes did not acknowledge the data being read, so a failover could still roll "   \
+    "NOQUORUM %s did not acknowledge the data being read, so a failover could still roll "         \
     "it back"
 #define NOT_CONFIRMED                                                                              \
-    "NOQUORUM %u nodes did not verify in time that this server is still their primary, so the "    \
+    "NOQUORUM %s did not verify in time that this server is still their primary, so the "          \
     "read could be stale"
 #define NOT_FRESH "TRYAGAIN The primary has not yet acknowledged the data being read"
 #define NOT_APPLIED                                                                                \
@@ -246,7 +246,7 @@ static bool is_read(unsigned flags) {
  * timeout all together, and not each for itself. */
 static int64_t read_due_us(struct quorum *quorum, uint32_t members, int64_t timeout_ms) {
     int64_t due_us = deadline_us_in(timeout_ms);
-    if (due_us == DEADLINE_NEVER || quorum_reachable(quorum) + 1 >= members) {
+    if (due_us == DEADLINE_NEVER || quorum_is_in_reach(quorum, members - 1)) {
         return due_us;
     }
     quorum_look(quorum, clock_monotonic_us() / US_PER_MS);
@@ -266,7 +266,8 @@ static void mark_due(const struct connection *connection, struct held_reply *mar
     struct node *node = connection->home->node;
     int64_t timeout_ms = gate->choice.timeout_ms >= 0 ? gate->choice.timeout_ms
                                                       : node->options->write_quorum_timeout;
-    uint32_t members = mark->members > mark->readers ? mark->members : mark->readers;
+    const uint32_t writers = mark->members == WRITE_QUORUM_HEIRS ? 1 : mark->members;
+    const uint32_t members = writers > mark->readers ? writers : mark->readers;
     timeout_ms = mark->watermark == WATERMARK_TOLD ? QUORUM_GATE_WATERMARK_MS : timeout_ms;
     mark->due_us = only_reads(mark) ? read_due_us(&node->quorum, members, timeout_ms)
                                     : deadline_us_in(timeout_ms);
@@ -470,7 +471,7 @@ static bool is_held(struct worker *worker, const struct held_reply *reply) {
     bool is_synced = state->log_gates && oplog_syncs_always(state->log);
     if (reply->members > 1 &&
         (reply->position == UINT64_MAX ||
-         quorum_position(&node->quorum, reply->members - 1, is_synced) < reply->position)) {
+         node_quorum_position(node, reply->members, is_synced) < reply->position)) {
         return false;
     }
     if (!log_holds(node, reply)) {
@@ -565,11 +566,14 @@ static const struct held_reply *first_held(const struct quorum_gate *gate) {
 /* The number of members that the reply waited for goes into the text. */
 static void reply_no_quorum(struct connection *connection, const char *text, uint32_t members) {
     const struct quorum *quorum = &connection->home->node->quorum;
-    uint32_t reachable = quorum_reachable(quorum) + 1;
+    char nodes[sizeof("The in-sync replicas")] = "The in-sync replicas";
+    if (members != WRITE_QUORUM_HEIRS) {
+        (void)snprintf(nodes, sizeof(nodes), "%u nodes", members);
+    }
     struct buffer error = BUFFER_EMPTY;
-    buffer_format(&error, text, members);
-    if (reachable < members && quorum_is_primary(quorum)) {
-        buffer_format(&error, OUT_OF_REACH, reachable, members);
+    buffer_format(&error, text, nodes);
+    if (!quorum_is_in_reach(quorum, members - 1) && quorum_is_primary(quorum)) {
+        buffer_format(&error, OUT_OF_REACH, quorum_reachable(quorum) + 1, members);
     }
     reply_error_format(&connection->reply, "%.*s", (int)error.length, error.bytes);
     buffer_free(&error);

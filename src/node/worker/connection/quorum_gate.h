@@ -1,6 +1,6 @@
 /* Quorum gate: replies of connections with write-quorum W wait until W members, the node itself
  * counted, hold what they show; those of connections with READ R, until R members have confirmed
- * that they follow this node.
+ * that they follow this node. For write-quorum auto, W is WRITE_QUORUM_HEIRS (state/cluster.h).
  *
  *   run -> mark per reply -> [tick's append] -> taken -> held -> passed -> written
  *                                                          \-> due: an error in its place

@@ -1,5 +1,6 @@
 #include "node/worker/state/cluster.h"
 
+#include "base/compare.h"
 #include "core/cluster/map/map_moves.h"
 #include "node/worker/state/read_leases.h"
 
@@ -69,11 +70,26 @@ void cluster_reply_moved(struct connection *connection, uint16_t slot) {
     buffer_free(&error);
 }
 
+/* The cluster's quorum is 0 unless the workers have the role of a primary. */
+bool node_awaits_heirs(const struct node *node) {
+    return node->cluster != NULL && node->cluster->quorum != 0 &&
+           node->options->write_quorum == WRITE_QUORUM_AUTO && node_state(node)->log_gates;
+}
+
 uint32_t node_write_quorum(const struct node *node) {
     if (node->cluster != NULL && node->cluster->is_released) {
         return 1;
     }
-    uint32_t members = (uint32_t)node->options->write_quorum;
-    return node->cluster != NULL && node->cluster->quorum > members ? node->cluster->quorum
-                                                                    : members;
+    const uint32_t own = worker_options_quorum(node->options);
+    const uint32_t members = node->cluster == NULL ? own : LARGER(own, node->cluster->quorum);
+    return members == 1 && node_awaits_heirs(node) ? WRITE_QUORUM_HEIRS : members;
+}
+
+uint64_t node_quorum_position(const struct node *node, uint32_t members, bool is_synced) {
+    const uint64_t position = quorum_position(&node->quorum, members - 1, is_synced);
+    if (members == 1 || members == WRITE_QUORUM_HEIRS || !node_awaits_heirs(node)) {
+        return position;
+    }
+    const uint64_t at_heirs = quorum_position(&node->quorum, QUORUM_HEIRS, is_synced);
+    return SMALLER(position, at_heirs);
 }

@@ -164,8 +164,16 @@ bool cluster_reads_under_lease(const struct cluster *cluster);
 /* Answers MOVED to the slot's primary. That is this node itself if it has just been promoted. */
 void cluster_reply_moved(struct connection *connection, uint16_t slot);
 
+/* The W of write-quorum auto: this node and its heirs. It is higher than any number of nodes. */
+constexpr uint32_t WRITE_QUORUM_HEIRS = QUORUM_HEIRS + 1;
+
+/* Whether write-quorum auto is in effect: the node is a primary in a cluster, and has a WAL. */
+bool node_awaits_heirs(const struct node *node);
 /* Returns W, as the options say or the cluster has promised. A released stand-in has no data, so
  * its W is 1. */
 uint32_t node_write_quorum(const struct node *node);
+/* Returns the WAL offset that the replicas of a quorum of W have. While write-quorum auto is in
+ * effect, any W above 1 includes the heirs, so that asking for more never gives less. */
+uint64_t node_quorum_position(const struct node *node, uint32_t members, bool is_synced);
 
 #endif

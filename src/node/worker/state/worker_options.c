@@ -26,6 +26,36 @@ static bool settle_hz(const struct option *row, void *place, struct buffer *erro
     return true;
 }
 
+/* write-quorum */
+
+static bool quorum_parse(const struct option *row, void *place, const struct span *arguments,
+                         size_t count, struct buffer *error) {
+    int64_t quorum = WRITE_QUORUM_AUTO;
+    if (count != 1 || (!span_is(arguments[0], "auto") &&
+                       (!number_parse(arguments[0], &quorum) || quorum < 1 || quorum > row->max))) {
+        buffer_format(error, "argument must be 'auto', or between 1 and %" PRId64 " inclusive",
+                      row->max);
+        return false;
+    }
+    *(int64_t *)place = quorum;
+    return true;
+}
+
+static void quorum_format(const struct option *, const void *place, struct buffer *text) {
+    const int64_t quorum = *(const int64_t *)place;
+    if (quorum == WRITE_QUORUM_AUTO) {
+        buffer_append_string(text, "auto");
+    } else {
+        buffer_format(text, "%" PRId64, quorum);
+    }
+}
+
+static const struct option_custom quorum_or_auto = {.size_bytes = sizeof(int64_t),
+                                                    .shape = "auto, or 1 to 33",
+                                                    .parse = quorum_parse,
+                                                    .format = quorum_format};
+static_assert(QUORUM_MEMBERS_MAX + 1 == 33, "the shape names the limit");
+
 /* client-output-buffer-limit */
 
 static const char *const class_names[CLIENT_CLASS_COUNT] = {
@@ -379,16 +409,19 @@ static const struct option rows[] = {
     {.name = NULL, .help = "Quorums"},
     {
         .name = "write-quorum",
-        .type = OPTION_INTEGER,
+        .type = OPTION_CUSTOM,
         .flags = OPTION_SHARED | OPTION_CRITICAL(3),
         .offset = offsetof(struct worker_options, write_quorum),
-        .min = 1,
         .max = QUORUM_MEMBERS_MAX + 1,
-        .default_text = "1",
-        .help =
-            "Number of nodes, including the primary, that must have a write (on disk, with "
-            "appendfsync always) before it is acknowledged or visible to other clients. With 1, "
-            "writes do not wait for replicas. CLIENT QUORUM overrides it for one connection.",
+        .custom = &quorum_or_auto,
+        .default_text = "auto",
+        .help = "Selects the nodes that must have a write (on disk, with appendfsync always) "
+                "before it is acknowledged or visible to other clients. With auto, a cluster "
+                "with appendonly yes waits for all in-sync replicas, so a failover loses no "
+                "acknowledged write, and a shard with one copy left keeps serving. Other servers "
+                "replicate asynchronously, as with 1. A number counts the primary too, so 2 never "
+                "acknowledges a write that has only one copy. CLIENT QUORUM overrides this option "
+                "for one connection.",
     },
     {
         .name = "write-quorum-intended",

@@ -29,6 +29,8 @@ struct latency_percentiles {
 /* What INFO, SLOWLOG and CLIENT cover at the standalone port. */
 enum standalone_scope { SCOPE_NODE, SCOPE_CLUSTER };
 
+constexpr int64_t WRITE_QUORUM_AUTO = 0;
+
 struct worker_options {
     int64_t maxclients;
     int64_t sentinel_maxclients;
@@ -53,9 +55,9 @@ struct worker_options {
     bool latency_tracking;
     struct latency_percentiles latency_tracking_info_percentiles;
 
-    int64_t write_quorum;         /* members, the node itself counted, that hold a reply's data */
-    int64_t write_quorum_timeout; /* milliseconds; 0 is never */
-    int cluster_standalone_scope; /* enum standalone_scope */
+    int64_t write_quorum;            /* nodes that hold a reply's data, or WRITE_QUORUM_AUTO */
+    int64_t write_quorum_timeout;    /* milliseconds; 0 is never */
+    int cluster_standalone_scope;    /* enum standalone_scope */
     int64_t cluster_forward_timeout; /* milliseconds */
     int64_t cluster_copy_limit;      /* bytes */
     bool cluster_relaxed;
@@ -80,6 +82,11 @@ static inline void worker_options_init(struct worker_options *options) {
 
 static inline void worker_options_clear(struct worker_options *options) {
     option_table_clear(&worker_option_table, options);
+}
+
+/* Returns the number of nodes that write-quorum demands in any case. That is 1 for auto. */
+static inline uint32_t worker_options_quorum(const struct worker_options *options) {
+    return options->write_quorum == WRITE_QUORUM_AUTO ? 1 : (uint32_t)options->write_quorum;
 }
 
 #endif

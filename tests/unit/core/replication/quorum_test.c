@@ -221,8 +221,7 @@ START_TEST(kept_is_what_the_slowest_heir_holds) {
     struct quorum quorum;
     quorum_init(&quorum, NULL, NULL);
     ck_assert_uint_eq(quorum_kept(&quorum, false), UINT64_MAX);
-    static const unsigned char heirs[][QUORUM_NODE_ID_BYTES] = {{1}, {2}};
-    quorum_set_heirs(&quorum, heirs, 2, true);
+    quorum_set_heirs(&quorum, &(struct quorum_heirs){.ids = {{1}, {2}}, .count = 2}, true);
     struct quorum_member member = {.is_connected = true, .written = 300, .node_id = {1}};
     quorum_report(&quorum, 0, &member);
     report(&quorum, 1, 100, 100); /* no heir */
@@ -231,6 +230,59 @@ START_TEST(kept_is_what_the_slowest_heir_holds) {
     quorum_report(&quorum, 2, &member);
     ck_assert_uint_eq(quorum_kept(&quorum, false), 200);
     ck_assert_uint_eq(quorum_kept(&quorum, true), 0);
+}
+END_TEST
+
+/* Makes the nodes 1 to `count` the heirs of a primary. The first `local_count` are in its site. */
+static void set_heirs(struct quorum *quorum, uint32_t count, uint32_t local_count) {
+    const struct quorum_heirs heirs = {
+        .ids = {{1}, {2}, {3}}, .count = count, .local_count = local_count, .is_of_primary = true};
+    quorum_set_heirs(quorum, &heirs, true);
+}
+
+static void report_heir(struct quorum *quorum, unsigned char id, uint64_t written) {
+    const struct quorum_member member = {
+        .is_connected = true, .written = written, .synced = written / 2, .node_id = {id}};
+    quorum_report(quorum, id, &member);
+}
+
+static uint64_t at_heirs(const struct quorum *quorum) {
+    return quorum_position(quorum, QUORUM_HEIRS, false);
+}
+
+START_TEST(auto_waits_for_the_slowest_local_heir) {
+    struct quorum quorum;
+    quorum_init(&quorum, NULL, NULL);
+    set_heirs(&quorum, 3, 2);
+    report_heir(&quorum, 1, 300);
+    ck_assert_uint_eq(at_heirs(&quorum), 0);
+    report_heir(&quorum, 2, 200);
+    ck_assert_uint_eq(at_heirs(&quorum), 200);
+    ck_assert_uint_eq(quorum_position(&quorum, QUORUM_HEIRS, true), 100);
+    leave(&quorum, 2);
+    report_heir(&quorum, 1, 400);
+    ck_assert_uint_eq(at_heirs(&quorum), 200); /* Reads of older data continue. */
+    set_heirs(&quorum, 1, 1);
+    ck_assert_uint_eq(at_heirs(&quorum), 400);
+    leave(&quorum, 1);
+    quorum_forget_kept(&quorum);
+    ck_assert_uint_eq(at_heirs(&quorum), 0);
+}
+END_TEST
+
+START_TEST(auto_acknowledges_nothing_new_unless_the_node_is_the_primary) {
+    struct quorum quorum;
+    quorum_init(&quorum, NULL, NULL);
+    ck_assert_uint_eq(at_heirs(&quorum), 0);
+    set_heirs(&quorum, 1, 1);
+    report_heir(&quorum, 1, 100);
+    set_heirs(&quorum, 0, 0);
+    quorum_forget_kept(&quorum);
+    ck_assert_uint_eq(at_heirs(&quorum), UINT64_MAX);
+    set_heirs(&quorum, 1, 1);
+    quorum_set_heirs(&quorum, &(struct quorum_heirs){}, true);
+    report_heir(&quorum, 1, 200);
+    ck_assert_uint_eq(at_heirs(&quorum), 100);
 }
 END_TEST
 
@@ -243,7 +295,7 @@ START_TEST(a_remote_copy_counts_only_as_a_failover_candidate) {
     ck_assert_uint_eq(quorum_count(&quorum, 9, false), 0);
     ck_assert_uint_eq(quorum_count(&quorum, 9, true), 0);
     ck_assert_uint_eq(quorum_heard_since(&quorum, 0), 0);
-    quorum_set_heirs(&quorum, &head.node_id, 1, true);
+    quorum_set_heirs(&quorum, &(struct quorum_heirs){.count = 1}, true);
     ck_assert_uint_eq(quorum_kept(&quorum, false), 9);
 }
 END_TEST
@@ -279,6 +331,8 @@ int main(void) {
         it_is_awaited_while_anybody_waits,
         it_tells_since_when_too_few_peers_are_connected,
         kept_is_what_the_slowest_heir_holds,
+        auto_waits_for_the_slowest_local_heir,
+        auto_acknowledges_nothing_new_unless_the_node_is_the_primary,
         a_remote_copy_counts_only_as_a_failover_candidate,
         space_is_lacking_only_for_writes_that_need_a_replica_without_it,
     };

@@ -140,6 +140,7 @@ struct member {
     struct databases_state *databases;
     struct member_profiles *profiles;
     struct disk_state *disk;
+    struct lag_state *lag;
     struct watermark_state *watermark;
     struct moves_state *moves;
     struct member_peers *peers;

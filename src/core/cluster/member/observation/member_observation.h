@@ -13,6 +13,8 @@ struct disk_state {
 
 /* A replica's progress, as its primary sees it: member_progress.c. */
 struct member_progress {
+    bool is_heir; /* it is in the in-sync set, or on its way there */
+    uint64_t synced;
     uint64_t written;
     uint64_t written_ms; /* when `written` last advanced, or was at the end of the WAL */
     /* The most partial bytes since `written` advanced. A link that keeps breaking within one write
@@ -27,12 +29,27 @@ struct member_progress {
     uint64_t excused_ms; /* earlier time is not held against the replica */
 };
 
+/* A replica's lag under write-quorum auto: member_lag.h. */
+struct replica_lag {
+    uint64_t stored;      /* the offset that counted for replies at the last reading */
+    uint64_t advanced_ms; /* when it last received something, or lacked nothing */
+    const char *fault;    /* why it must not be in the in-sync set, or nullptr */
+    uint64_t mark;        /* the end of the WAL at mark_ms */
+    uint64_t mark_ms;
+    bool is_close;       /* it reaches such marks quickly */
+    bool delays_writes;  /* it did so at its last reading as an heir */
+    unsigned failures;   /* how often it has delayed writes and then left */
+    uint64_t failed_ms;  /* when it last did so */
+    uint64_t trouble_ms; /* when it last had a fault or no link */
+};
+
 /* A replica, while this node is its primary. */
 struct replica_peer {
     bool is_follower;
     uint64_t position; /* it has reported as a follower in this epoch */
     uint64_t moved_ms; /* it has come to hold more, or held all, last */
     struct member_progress progress;
+    struct replica_lag lag;
 };
 
 struct member_profiles {

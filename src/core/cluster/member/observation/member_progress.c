@@ -5,6 +5,7 @@
  * the write quorum can do without it (member_sync.c).
  */
 #include "core/cluster/member/common/member_core.h"
+#include "core/cluster/member/observation/member_lag.h"
 #include "core/cluster/member/observation/member_observation.h"
 
 /* A link may reconnect so often within one write before repeated bytes count as a stall. */
@@ -83,6 +84,7 @@ void member_replica_forget(const struct member *member, struct member_node *node
 void member_replica_left(struct member_node *node) {
     node->replica->is_follower = false;
     node->replica->progress = (struct member_progress){.owed = 0};
+    node->replica->lag = (struct replica_lag){};
 }
 
 void member_replica_relinked(struct member_node *node) {
@@ -109,6 +111,7 @@ static const struct member_follower *report_of(const struct member *member,
  * Receiving more of a large write counts as an advance. */
 static void note_report(const struct member *member, struct member_progress *progress,
                         const struct member_follower *report) {
+    progress->synced = report->synced;
     if (report->position != progress->written) {
         progress->written = report->position;
         progress->written_ms = member->now_ms;
@@ -141,6 +144,7 @@ void member_progress_follow(struct member *member, struct member_node *node, boo
                             member_disk_is_suspect(member) ||
                             is_worker_blocked(member, member->timing.stall_ms / 2);
     struct member_progress *progress = &node->replica->progress;
+    progress->is_heir = is_heir;
     if (is_heir && progress->owed == 0) {
         progress->owed = replication->awaited;
         progress->owed_ms = member->now_ms;
@@ -169,6 +173,10 @@ static uint64_t blamed_ms(const struct member *member, const struct member_progr
  * gets as much time as a primary gets for one command. */
 const char *member_stall_of(const struct member *member, const struct member_node *node) {
     const struct member_progress *progress = &node->replica->progress;
+    const char *lag = member_lag_fault(member, node);
+    if (lag != NULL) {
+        return lag;
+    }
     /* After this process was suspended, the replica's reports may still be unread. */
     if (progress->excused_ms == member->now_ms ||
         member->now_ms - member->woke_ms < 2 * member->timing.heartbeat_ms) {

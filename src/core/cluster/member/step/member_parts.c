@@ -16,6 +16,7 @@
 #include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/cluster/member/group/member_group.h"
+#include "core/cluster/member/observation/member_lag.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/observation/member_watermarks.h"
 #include "core/cluster/member/step/member_step.h"
@@ -147,6 +148,7 @@ struct member_parts {
     struct databases_state databases;
     struct member_profiles profiles;
     struct disk_state disk;
+    struct lag_state lag;
     struct watermark_state watermark;
     struct moves_state moves;
     struct member_peers peers;
@@ -183,6 +185,7 @@ struct member *member_parts_new(void) {
     member->databases = &parts->databases;
     member->profiles = &parts->profiles;
     member->disk = &parts->disk;
+    member->lag = &parts->lag;
     member->watermark = &parts->watermark;
     member->moves = &parts->moves;
     member->peers = &parts->peers;

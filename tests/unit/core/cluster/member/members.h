@@ -109,6 +109,8 @@ static inline void configure(struct node *node, uint64_t node_timeout_ms, bool n
     const struct member_settings settings = {.node_timeout_ms = node_timeout_ms,
                                              .voters = world->voters,
                                              .quorum = world->quorum,
+                                             .awaits_heirs = world_is_auto(world),
+                                             .quorum_timeout_ms = world->settings.quorum_timeout_ms,
                                              .no_failover = no_failover,
                                              .migration_barrier = 1};
     member_set_settings(node->member, &settings, world_clock(node));

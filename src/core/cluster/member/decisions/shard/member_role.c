@@ -51,16 +51,15 @@ static size_t list_peers(const struct member *member, struct raft_id *peers) {
     return count;
 }
 
-/* Lists the replicas that an election could choose, now or once they have joined the set. */
-static size_t list_heirs(struct member *member, struct raft_id *heirs) {
+/* Lists the replicas in this site, or in the other one, that an election could choose, now or once
+ * they have joined the set. */
+static size_t list_heirs(struct member *member, bool are_remote, struct raft_id *heirs) {
     const struct map *map = member->state.map;
-    bool has_heirs = member->role == MEMBER_PRIMARY && member_may_move(member);
     size_t count = 0;
     MEMBER_FOR_MATES(member, i) {
-        const struct member_node *node = member_node_at(member, i);
-        if (has_heirs &&
-            (map->nodes[i].is_in_sync || node->mate->is_joining || node->mate->heir_reading != 0)) {
-            heirs[count++] = node->id;
+        if (member->role == MEMBER_PRIMARY && map_is_remote(map, i) == are_remote &&
+            member_is_heir(member, i)) {
+            heirs[count++] = member_node_at(member, i)->id;
         }
     }
     return count;
@@ -109,7 +108,9 @@ static bool role_tell(struct member *member) {
     struct member_role *role = memory_alloc(sizeof(*role));
     role_fill(member, role);
     size_t count = list_peers(member, peers);
-    role->heir_count = list_heirs(member, peers + count);
+    role->local_heir_count = list_heirs(member, false, peers + count);
+    role->heir_count =
+        role->local_heir_count + list_heirs(member, true, peers + count + role->local_heir_count);
     role->withheld_count = list_withheld(member, peers + count + role->heir_count);
     const size_t total = count + role->heir_count + role->withheld_count;
     uint64_t hash = XXH3_64bits(role, sizeof(*role));

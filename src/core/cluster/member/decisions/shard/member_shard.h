@@ -161,6 +161,8 @@ void member_shard_forget(struct member *member);
 
 bool member_sync_settle(struct member *member);
 void member_sync_forget(struct member *member);
+/* On a primary: whether the replica is in the in-sync set, or on its way there. */
+bool member_is_heir(struct member *member, uint16_t place);
 /* Whether the leader must drop this forwarded entry, which its sender will repeat. */
 bool member_sync_must_drop(const struct member *member, struct span bytes);
 

@@ -2,11 +2,11 @@
 #include "base/memory.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
-#include "core/cluster/member/decisions/moves/member_moves.h"
 #include "core/cluster/member/decisions/placement/member_placement.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/cluster/member/group/member_group.h"
+#include "core/cluster/member/observation/member_lag.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/store/features.h"
 
@@ -20,6 +20,7 @@ void member_sync_forget(struct member *member) {
         node->mate->heir_reading = 0;
         member_replica_forget(member, node);
     }
+    member_lag_forget(member);
     member->sync->sync_index = 0;
     member->handover->hand_due_ms = 0;
     site_copies_forget(member);
@@ -74,6 +75,12 @@ static void marks_renew(struct member *member) {
     member->sync->sync_set_hash = hash;
 }
 
+bool member_is_heir(struct member *member, uint16_t place) {
+    const struct mate_peer *mate = member_node_at(member, place)->mate;
+    return member->state.map->nodes[place].is_in_sync || mate->is_joining ||
+           mate->heir_reading != 0;
+}
+
 /* Updates the progress of each replica. A new follower gets the end of the WAL as its mark. */
 static void follow(struct member *member) {
     member_replicas_note(member);
@@ -83,9 +90,9 @@ static void follow(struct member *member) {
             node->mate->mark = member->replication.position;
         }
         node->mate->has_mark = node->replica->is_follower;
-        member_progress_follow(
-            member, node, member->state.map->nodes[i].is_in_sync || node->mate->heir_reading != 0);
+        member_progress_follow(member, node, member_is_heir(member, i));
     }
+    member_lag_follow(member);
 }
 
 /* ---- proposals, one at a time ---- */
@@ -299,14 +306,14 @@ bool member_sync_must_drop(const struct member *member, struct span bytes) {
 
 /* ---- members that join ---- */
 
-/* A follower in the set may be elected, so it must have every slot that was moved here. Its mark
- * may be older than these. So it becomes an heir first, for whom moves wait, and joins when it has
- * what the log held by then. */
+/* A follower in the set may be elected, so it must have every slot that was moved here, and with
+ * write-quorum auto every acknowledged write. Its mark may be older than these. So it becomes an
+ * heir first, for whom moves and replies wait, and joins when it has what the log held by then. */
 static bool has_moved_slots(struct member *member, struct member_node *node) {
-    if (!member_may_move(member)) {
-        return true;
-    }
     if (node->mate->heir_reading == 0) {
+        if (!member_lag_admits(member, node, member->handover->leave.is_active)) {
+            return false;
+        }
         node->mate->heir_reading = member->readings;
         node->mate->heir_mark = 0;
     }
@@ -319,8 +326,8 @@ static bool has_moved_slots(struct member *member, struct member_node *node) {
     return node->replica->position >= node->mate->heir_mark;
 }
 
-/* Moves do not wait for a follower that is gone or stuck on its way into the set. It begins again
- * with a new mark. */
+/* Moves and replies do not wait for a follower that is gone or stuck on its way into the set. It
+ * begins again with a new mark. */
 static void drop_heirs(struct member *member) {
     MEMBER_FOR_MATES(member, i) {
         struct member_node *node = member_node_at(member, i);
@@ -388,6 +395,20 @@ static void set_quorum(struct member *member, struct buffer *changes) {
     }
 }
 
+/* Writes the most urgent change other than the removal of a member. */
+static void plan_other_changes(struct member *member, struct buffer *changes) {
+    add_followers(member, changes);
+    if (changes->length == 0) {
+        set_quorum(member, changes);
+    }
+    if (changes->length == 0) {
+        member_placement_give(member, changes);
+    }
+    if (changes->length == 0) {
+        site_copies_plan(member, changes);
+    }
+}
+
 bool member_sync_settle(struct member *member) {
     if (member->role != MEMBER_PRIMARY || member_me(member) == MAP_NOBODY ||
         member->state.merge.number != 0) {
@@ -397,8 +418,10 @@ bool member_sync_settle(struct member *member) {
     marks_renew(member);
     follow(member);
     drop_heirs(member);
-    if (member->sync->is_sync_proposed || member->handover->hand.is_active ||
-        !member->replication.is_loaded) {
+    /* A planned failover waits for held replies, so it must not keep a replica that holds them. */
+    const struct member_wish *hand = &member->handover->hand;
+    if (member->sync->is_sync_proposed || !member->replication.is_loaded ||
+        (hand->is_active && (hand->is_done || !member_lag_is_limited(member)))) {
         return false; /* Who is being removed counts for nothing until that is settled. */
     }
     if (mark_leaving(member)) {
@@ -406,17 +429,8 @@ bool member_sync_settle(struct member *member) {
     }
     struct buffer changes = BUFFER_EMPTY;
     remove_leaving(member, &changes);
-    if (changes.length == 0) {
-        add_followers(member, &changes);
-    }
-    if (changes.length == 0) {
-        set_quorum(member, &changes);
-    }
-    if (changes.length == 0) {
-        member_placement_give(member, &changes);
-    }
-    if (changes.length == 0) {
-        site_copies_plan(member, &changes);
+    if (changes.length == 0 && !hand->is_active) {
+        plan_other_changes(member, &changes);
     }
     member->sync->is_sync_proposed = changes.length > 0;
     if (member->sync->is_sync_proposed) {

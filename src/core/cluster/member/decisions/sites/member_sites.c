@@ -1,8 +1,10 @@
 #include "core/cluster/member/decisions/sites/member_sites.h"
+#include "base/compare.h"
 #include "base/hash/hash.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/group/member_group.h"
+#include "core/cluster/member/observation/member_lag.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/safety/shard_safety.h"
 #include "core/store/features.h"
@@ -31,8 +33,8 @@ static bool is_remote(const struct member *member) {
 }
 
 uint64_t member_reading_period_ms(const struct member *member) {
-    const uint64_t heartbeat_ms = member->timing.heartbeat_ms;
-    return is_remote(member) && REPORT_MS < heartbeat_ms ? REPORT_MS : heartbeat_ms;
+    const uint64_t needed_ms = is_remote(member) ? REPORT_MS : member_lag_reading_ms(member);
+    return SMALLER(needed_ms, member->timing.heartbeat_ms);
 }
 
 /* ---- messages ---- */
