@@ -21,7 +21,7 @@ import yaml
 TOP = Path(__file__).resolve().parents[2]
 CHART = TOP / "utils/helm/tarn"
 ZONES = 3
-ADDITION = re.compile("standby|tls|workers|compression|aged|spare|search|x[1-6]")
+ADDITION = re.compile("standby|tls|workers|compression|aged|spare|search|defaults|x[1-6]")
 
 
 @dataclass(frozen=True)
@@ -193,7 +193,8 @@ class Variant:
         self.has_standby, self.has_tls, self.has_workers = (word in words for word in ("standby", "tls", "workers"))
         self.has_compression, self.is_aged = "compression" in words, "aged" in words
         self.has_spare, self.has_search = "spare" in words, "search" in words
-        if self.has_spare and self.source == "chart":
+        self.has_defaults = "defaults" in words
+        if (self.has_spare or self.has_defaults) and self.source == "chart":
             raise ValueError(text)
         self.scale = next((int(word[1:]) for word in words if word.startswith("x")), 1)
 
@@ -201,7 +202,10 @@ class Variant:
         """Reads the configuration from its source."""
         if self.source == "chart":
             return Chart(self.has_tls, self.scale)
-        return Documented(documented()[self.source], self.has_tls, self.scale, int(self.has_spare))
+        text = documented()[self.source]
+        if self.has_defaults:
+            text = fill(text, r"^write-quorum .*\n", "")
+        return Documented(text, self.has_tls, self.scale, int(self.has_spare))
 
     @staticmethod
     def of_seed(seed: int) -> Variant:

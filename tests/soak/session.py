@@ -65,8 +65,9 @@ class Session:
         deployment.start(*self.shuffled(deployment.members))
         self.settle()
         deployment.edit(deployment.members, is_first_start=False)
-        self.has_quorum = int(deployment.ask(deployment.members[0], "CONFIG", "GET", "write-quorum")[1]) > 1
+        quorum = deployment.ask(deployment.members[0], "CONFIG", "GET", "write-quorum")[1]
         self.has_wal = deployment.ask(deployment.members[0], "CONFIG", "GET", "appendonly")[1] == b"yes"
+        self.has_quorum = self.has_wal if quorum == b"auto" else int(quorum) > 1
         self.revoke(FILE_USER)
         if deployment.variant.has_compression:
             self._overfill()

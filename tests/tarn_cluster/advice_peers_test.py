@@ -97,7 +97,7 @@ class Peers(advice.Scenarios):
         self.assertIn("may be outdated", self.tool("config", "reset", "write-quorum", "--node", lost[0], "--dry-run"))
         self.follow("with empty data directories", lambda: self.wipe(*lost), kind=Trouble.NO_REPLICA, at=left)
         self.verify()
-        self.assertRegex(self.tool("check", "--node", left), "lowers write-quorum from 2 to 1.* config reset write-quorum")
+        self.assertRegex(self.tool("check", "--node", left), "lowers write-quorum from 2 to auto.* config reset write-quorum")
         self.regrow(said)
         self.assertEqual([node.ask("CONFIG", "GET", "write-quorum")[1] for node in self.running], [b"2"] * 3)
         self.assertEqual(left.ask("CONFIG", "OVERRIDES"), [])

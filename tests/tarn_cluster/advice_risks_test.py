@@ -238,7 +238,7 @@ class Risks(advice.Scenarios):
         self.config = ()
         self.regrow()
         self.verify()
-        note, = (line for line in self.check(left)[0].splitlines() if "write-quorum was lowered from 2 to 1" in line)
+        note, = (line for line in self.check(left)[0].splitlines() if "write-quorum was lowered from 2 to auto" in line)
         self.run_line(note, {})
         self.assertEqual(left.info("tarn_cluster_quorum_lowered_from"), "0")
 

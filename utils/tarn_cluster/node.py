@@ -184,6 +184,11 @@ class Node:  # pylint: disable=too-many-instance-attributes
         return max(self.number("tarn_cluster_quorum"), 1)
 
     @property
+    def knows_auto_quorum(self) -> bool:
+        """It is a cluster node whose version accepts `write-quorum auto`."""
+        return "tarn_cluster_quorum_is_auto" in self.info
+
+    @property
     def place(self) -> Place:
         """Where it stands."""
         return Place(self.address, self.zone, self.is_standby)
@@ -376,6 +381,11 @@ def owners_of(nodes: Iterable[Node]) -> Tuple[str, ...]:
         for slot in node.slots:
             owners[slot] = node.id
     return tuple(owners)
+
+
+def count_of(value: object) -> int:
+    """Returns the number that a quorum option demands in any case. That is 1 for `write-quorum auto`."""
+    return 1 if value == "auto" else int(str(value))
 
 
 def count_text(count: int, noun: str) -> str:

@@ -8,7 +8,7 @@ from . import site_layout
 from .cluster import Cluster, living_shards, local_nodes
 from .fence import COUNT_OPTION, LAG_OPTION
 from .members import VOTERS_LEAST
-from .node import Node, count_text, named
+from .node import Node, count_of, count_text, named
 from .plan import Move
 
 INTENDED_OPTION = "write-quorum-intended"
@@ -85,11 +85,22 @@ def intended_quorum_notes(cluster: Cluster) -> List[str]:
     """Describes a write-quorum that `recover` has overwritten, once all shards have enough nodes again."""
     shards = living_shards(cluster)
     intended = max((int((node.options or {}).get(INTENDED_OPTION, 0)) for node in cluster.nodes.values()), default=0)
-    quorum = min((_quorum_of(shard[0]) for shard in shards), default=0)
-    if not quorum < intended <= attainable_quorum(cluster):
+    lowest = min((shard[0] for shard in shards), key=_quorum_of, default=None)
+    if lowest is None or not _quorum_of(lowest) < intended <= attainable_quorum(cluster):
         return []
+    quorum = (lowest.options or {}).get("write-quorum", lowest.quorum)
     return [f"Note: write-quorum was lowered from {intended} to {quorum}, and every shard has enough nodes again. Set "
             f"{INTENDED_OPTION} to 0 to keep it, or run: {cluster.suggest('config', 'set', 'write-quorum', intended)}"]
+
+
+def asynchronous_notes(cluster: Cluster) -> List[str]:
+    """Names the shards that do not have `write-quorum auto` yet, during an upgrade that brings it."""
+    if not any(node.number("tarn_cluster_quorum_is_auto") for node in cluster.nodes.values()):
+        return []
+    primaries = [shard[0].address for shard in living_shards(cluster)
+                 if shard[0].info and not shard[0].knows_auto_quorum and shard[0].quorum == 1]
+    return [f"Note: the shard of {named(primaries)} still replicates asynchronously, so a failover can lose acknowledged "
+            "writes. Upgrade its primary to get write-quorum auto."] if primaries else []
 
 
 def _may_be_outdated(cluster: Cluster) -> bool:
@@ -105,7 +116,7 @@ def _minimum_of(node: Node, changes: Mapping[str, str]) -> int:
 
 def _quorum_of(primary: Node) -> int:
     """The cluster has not agreed on the quorum of a new node yet, so that node's option counts."""
-    return int((primary.options or {}).get("write-quorum", primary.quorum))
+    return count_of((primary.options or {}).get("write-quorum", primary.quorum))
 
 
 def _unread_notes(shards: Sequence[Sequence[Node]]) -> List[str]:

@@ -21,7 +21,7 @@ from .findings_membership import EMPTY_OLD_NODES, STOP_DRILL, discard_stray, is_
 from .findings_users import of_users
 from .link import Access, Link, LoadingError, NodeError, PasswordError, RefusedError, Word, ip_address
 from .members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
-from .node import Node, named, online_ids, parse_info, read_nodes, slot_ranges
+from .node import Node, count_of, named, online_ids, parse_info, read_nodes, slot_ranges
 from .plan import SLOTS
 from .quorums import intention_words
 from .recovery_plan import RecoveryPlan, ShardPlan, loss_lines, make_plan, step_lines
@@ -261,7 +261,7 @@ class RecoveryRun(Run):
             for name, slots in heal.free_slots(cluster).items():
                 self._ask(cluster.nodes[name], "CLUSTER", "ADDSLOTS", *slots)
         if "write-quorum" in plan.options:
-            quorum = plan.options["write-quorum"][1]
+            quorum = count_of(plan.options["write-quorum"][1])
             # Until the topology has the new value, a write waits for the old quorum.
             wait_until("all shards use the new write-quorum", lambda: all(
                 node.quorum <= quorum for node in read_cluster(guide.address, self.access, False).nodes.values() if node.slots))
@@ -365,7 +365,7 @@ class RecoveryRun(Run):
 
     def _lower_options(self, guide: Node, plan: RecoveryPlan) -> None:
         """Runs `config set`. A node that cannot save the change is reported there, and serves all the same."""
-        words = [word for option, (_, new) in plan.options.items() for word in (option, str(new))]
+        words = [word for option, (_, new) in plan.options.items() for word in (option, new)]
         args = {**vars(self.args), "node": guide.address, "action": "set", "words": words, "yes": True, "force": False}
         settings = SettingsRun(argparse.Namespace(**args), self.console, self.access)
         for option, (old, _) in plan.options.items():

@@ -9,7 +9,7 @@ from .fence import COUNT_OPTION, Stage, stage_of
 from .findings_membership import EMPTY_OLD_NODES
 from .layout import neediest_shard
 from .link import NodeError
-from .node import Node, count_text, named, slot_ranges
+from .node import Node, count_of, count_text, named, slot_ranges
 from .plan import ANCHOR
 from .recovery_sites import better_standby_error
 from .suggestion import suggest
@@ -59,7 +59,7 @@ class RecoveryPlan(NamedTuple):
     shards: List[ShardPlan]
     lost: List[Node]
     unowned: List[int]          # slots that go to the remaining primaries
-    options: Dict[str, Tuple[int, int]]     # the old and the new value
+    options: Dict[str, Tuple[int, str]]     # the old and the new value
 
     @property
     def damaged_slots(self) -> List[int]:
@@ -237,7 +237,7 @@ def _place_newcomers(found: Survivors, shards: Sequence[ShardPlan]) -> None:
 
 def _values(nodes: Sequence[Node], option: str) -> List[int]:
     """Returns the nodes' values of a quorum option, except those with which move-from-redis disables writes."""
-    values = [int((node.options or {}).get(option, 0 if option == COUNT_OPTION else node.quorum)) for node in nodes]
+    values = [count_of((node.options or {}).get(option, 0 if option == COUNT_OPTION else node.quorum)) for node in nodes]
     return [value for value in values if stage_of(value) == Stage.OPEN]
 
 
@@ -260,15 +260,19 @@ def _fill_quorums(found: Survivors, shards: Sequence[ShardPlan]) -> None:
                 shard.added.append(replica)
 
 
-def _lower_options(shards: Sequence[ShardPlan]) -> Dict[str, Tuple[int, int]]:
+def _lower_options(shards: Sequence[ShardPlan]) -> Dict[str, Tuple[int, str]]:
     """Returns the options that the smallest shard cannot satisfy. All nodes need the same value."""
     smallest = min(len(shard.members) for shard in shards if shard.members)
+    nodes = [node for shard in shards for node in shard.members]
     lowered = {}
     for option, extra in QUORUM_OPTIONS.items():
-        values = _values([node for shard in shards for node in shard.members], option)
+        values = _values(nodes, option)
         limit = smallest - extra
         if max(values, default=0) > limit:
-            lowered[option] = max(values), max((value for value in values if value <= limit), default=limit)
+            new = max((value for value in values if value <= limit), default=limit)
+            # Unlike 1, auto protects writes again as soon as the shard has a replica.
+            is_auto = (option, new) == ("write-quorum", 1) and all(node.knows_auto_quorum for node in nodes)
+            lowered[option] = max(values), "auto" if is_auto else str(new)
     return lowered
 
 
@@ -308,4 +312,4 @@ def loss_lines(plan: RecoveryPlan, found: Survivors) -> Iterator[str]:
         yield "Any writes and topology changes that the lost nodes accepted while cut off from the survivors."
         yield "Deletions of users and changes of passwords that did not reach the survivors. Repeat the recent ones."
     for option, (_, new) in plan.options.items():
-        yield f"Redundancy: {option} will require only {count_text(new + QUORUM_OPTIONS[option], 'node')} for a write."
+        yield f"Redundancy: {option} will require only {count_text(count_of(new) + QUORUM_OPTIONS[option], 'node')} for a write."

@@ -11,7 +11,7 @@ from typing import Dict, Hashable, Iterable, List, NamedTuple, Optional, Sequenc
 
 from .cluster import READERS, Cluster
 from .link import Link, NodeError
-from .node import Node, PendingEdit, UserOverride, count_text, parse_info, printable
+from .node import Node, PendingEdit, UserOverride, count_of, count_text, parse_info, printable
 
 USER, OPTION = "user", "option"
 # `check` reports these options. The nodes compare the same ones, in this order: OPTION_CRITICAL in src/base/option.h.
@@ -181,10 +181,14 @@ def setting_of(nodes: Iterable[Node], kind: str, name: str) -> Setting:
     """Groups the nodes by their value. The usual value is that of most nodes, or else that of most slots. A node
     whose version lacks an option is left out."""
     variants: Dict[Hashable, Variant] = {}
-    for node in sorted(nodes, key=lambda node: node.address):
+    nodes = sorted(nodes, key=lambda node: node.address)
+    # Beside nodes of 0.5.0, write-quorum auto compares as 1.
+    is_count = (kind, name) == (OPTION, "write-quorum") and any(node.options and not node.knows_auto_quorum for node in nodes)
+    for node in nodes:
         values = values_of(node, kind)
         if values is not None and (kind == USER or name in values):
-            variants.setdefault(_meaning(kind, values.get(name)), Variant(values.get(name), [])).nodes.append(node)
+            meaning = count_of(values[name]) if is_count else _meaning(kind, values.get(name))
+            variants.setdefault(meaning, Variant(values.get(name), [])).nodes.append(node)
     return Setting(kind, name, sorted(variants.values(), reverse=True, key=lambda variant: (
         len(variant.nodes), sum(len(node.slots) for node in variant.nodes), variant.value is not None)))
 

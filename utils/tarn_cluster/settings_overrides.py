@@ -9,7 +9,7 @@ from typing import Any, Dict, FrozenSet, List, NamedTuple, Optional, Sequence, T
 
 from .cluster import READERS, Cluster
 from .link import NodeError
-from .node import Node, named, parse_info
+from .node import Node, count_of, named, parse_info
 from .quorums import attainable_quorum
 from .settings import OPTION, USER, Setting, Variant, override_text
 
@@ -145,8 +145,8 @@ def lowered_quorum_notes(cluster: Cluster) -> List[str]:
     copies = attainable_quorum(cluster)
     for option, limit in (("write-quorum", copies), ("min-replicas-to-write", copies - 1)):
         rows = overrides.rows(OPTION, option)
-        configured = max((int(row.hidden or 0) for row in rows), default=0)
-        if rows and int(rows[0].value or 0) < configured <= limit:
+        configured = max((count_of(row.hidden or 0) for row in rows), default=0)
+        if rows and count_of(rows[0].value or 0) < configured <= limit:
             notes.append(f"Note: an override lowers {option} from {configured} to {rows[0].value}, although every shard has "
                          f"enough nodes. Unless this is intended, run: {cluster.suggest('config', 'reset', option)}")
     return notes

@@ -31,7 +31,7 @@ from .members import (choose_sharded, create, forget, is_begun, new_nodes, read_
 from .move import Mover
 from .node import Node, count_text, named, slot_ranges
 from .output_limit import low_limit_advice
-from .quorums import intended_quorum_notes
+from .quorums import asynchronous_notes, intended_quorum_notes
 from .risk_notes import risk_notes
 from .screen import as_json, show_moves, show_status, watch
 from .settings import read_settings
@@ -131,7 +131,8 @@ class Run:
         """Runs `check` on a cluster whose settings have been read. All is well only if there is no note either, and the
         caller has not warned."""
         self.use_names(cluster)
-        said = [*site_lines(cluster), *version_notes(cluster), *unsharded_notes(cluster), *growth_notes(cluster),
+        said = [*site_lines(cluster), *version_notes(cluster), *asynchronous_notes(cluster),
+                *unsharded_notes(cluster), *growth_notes(cluster),
                 *incident_notes(cluster), *intended_quorum_notes(cluster), *surplus_notes(cluster),
                 *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
                 *divergence_notes(cluster), *user_notes(cluster), *compression.compression_notes(cluster),

@@ -77,7 +77,12 @@ def _harmless(old: Dict[str, List[str]], new: Dict[str, List[str]]) -> List[str]
     if new.get("appendonly") == ["yes"] or old.get("save") == [""]:
         names.append("save")
     return names + [name for name in ("databases", "maxclients", "write-quorum") if name in old and name in new
-                    and min(map(int, new[name])) >= max(map(int, old[name]))]
+                    and min(map(_strength, new[name])) >= max(map(_strength, old[name]))]
+
+
+def _strength(value: str) -> float:
+    """Orders the values of an option. write-quorum auto is safer than 1, and less safe than 2."""
+    return 1.5 if value == "auto" else int(value)
 
 
 def _read_options(side: Side, nodes: List[Node]) -> Dict[str, List[str]]:
