@@ -28,7 +28,7 @@ TARGETS = {"off": 1.01, "on": 1.03}
 # A timer reads the allocator's statistics. That work is left out, because it grows with time and not with commands.
 CALLGRIND = ("valgrind --tool=callgrind --separate-threads=yes --toggle-collect=mallctl --collect-atstart=yes "
              "--callgrind-out-file={dir}/counts")
-OPTIONS = "--port {port} --dir {dir} --workers 1 --save '' --auto-aof-rewrite-percentage 0 --maxmemory 4gb"
+OPTIONS = "--port {port} --dir {dir} --workers 1 --save '' --appendonly yes --auto-aof-rewrite-percentage 0 --maxmemory 4gb"
 
 
 def programs_of(bench: Bench) -> list[Program]:

@@ -33,7 +33,8 @@ SETTLE_SECONDS = 0.5
 def running(bench: Bench) -> Iterator[Server]:
     """Yields a server with the default settings, except that it saves no snapshot on its own."""
     port = free_port()
-    command = [bench.tarn, "--port", str(port), "--bind", "127.0.0.1", "--save", "", "--auto-aof-rewrite-percentage", "0"]
+    command = [bench.tarn, "--port", str(port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "yes",
+               "--auto-aof-rewrite-percentage", "0"]
     with tempfile.TemporaryDirectory(prefix="tarn-benchmark-") as directory, \
             Server([*command, "--dir", directory], port, ALL_CORES) as server:
         server.wait_until_loaded()

@@ -393,8 +393,8 @@ START_TEST(a_cut_after_a_crash_keeps_the_tail_in_its_copy_and_not_in_the_log) {
     struct fixture *fixture = fixture_open();
     static const char start[] =
         "{ $bin/tarn-server --port 0 --unixsocket $PWD/t.sock --dir $PWD/s --save '' "
-        "--appendfsync no --log-direct yes --log-segment-size 1mb > out 2>&1 & } && pid=$! && "
-        "cli='redis-cli -s t.sock'; " WAIT_FOR_PONG;
+        "--appendonly yes --appendfsync no --log-direct yes --log-segment-size 1mb > out 2>&1 & } "
+        "&& pid=$! && cli='redis-cli -s t.sock'; " WAIT_FOR_PONG;
     ck_assert_int_eq(run(fixture,
                          "mkdir s && %s $cli SET kept 1; $cli FLUSHALL; $cli SET later 1; "
                          "kill -9 $pid; wait",

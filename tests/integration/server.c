@@ -159,6 +159,16 @@ void server_apply_exemptions(void) {
     }
 }
 
+static bool has_word(char *const *arguments, size_t count, const char *word) {
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(arguments[i], word) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Tests pass --save to control snapshots, so the WAL stays on unless they pass --appendonly too. */
 void server_spawn(struct server *server, const char *option, va_list more) {
     const char *program = getenv("TARN_SERVER");
     ck_assert_msg(program != NULL, "TARN_SERVER does not name a server");
@@ -176,6 +186,9 @@ void server_spawn(struct server *server, const char *option, va_list more) {
     }
     for (const char *next = option; next != NULL; next = va_arg(more, const char *)) {
         server_add_words(arguments, &count, next);
+    }
+    if (has_word(arguments, count, "--save") && !has_word(arguments, count, "--appendonly")) {
+        server_add_words(arguments, &count, "--appendonly yes");
     }
     ck_assert_uint_lt(count, SERVER_ARGUMENTS_MAX - 2);
     workers_apply(arguments, &count);

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import List
 
 TOP = Path(__file__).parents[2]
-BUILT_IN = "3600 1 300 100 60 10000"
+WITHOUT_WAL = "3600 1 300 100 60 10000"
 
 
 def output(*words: object, given: str = "") -> str:
@@ -32,23 +32,23 @@ class DefaultsTest(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         self.file = Path(folder.name) / "tarn.conf"
 
-    def test_a_new_file_sets_only_the_given_options_and_the_save_rule(self) -> None:
-        """Without the log, the built-in rules stay."""
-        for words, lines in (([], ["save 3600 1"]), (["--port", "6379"], ["port 6379", "save 3600 1"]),
+    def test_a_new_file_sets_only_the_given_options(self) -> None:
+        """The built-in save rules need no line."""
+        for words, lines in (([], []), (["--port", "6379"], ["port 6379"]), (["--save", ""], ['save ""']),
                              (["--save", "60 1"], ["save 60 1"]), (["--appendonly", "no"], ["appendonly no"])):
             self.assertEqual(settings(output(self.server, "--print-new-config", *words)), lines)
 
     def test_the_comments_of_a_new_file_are_all_other_options_with_their_defaults(self) -> None:
         """Removing each # gives the file of --print-config."""
         uncommented = re.sub(r"(?m)^#(?=[a-z])", "", output(self.server, "--print-new-config"))
-        self.assertEqual(settings(uncommented), settings(output(self.server, "--print-config", "--save", "3600 1")))
+        self.assertEqual(settings(uncommented), settings(output(self.server, "--print-config")))
 
     def test_the_package_finds_the_lines_that_it_changes(self) -> None:
         """The package's file comes from the expressions of sed in debian/rules."""
         rules = (TOP / "utils/debian/rules").read_text()
         script = "\n".join(re.findall(r"-e '(s\|.*\|)'", rules))
         packaged = output("sed", script, given=output(self.server, "--print-new-config"))
-        self.assertCountEqual(settings(packaged), ["bind 127.0.0.1 -::1", "dir /var/lib/tarn", "save 3600 1",
+        self.assertCountEqual(settings(packaged), ["bind 127.0.0.1 -::1", "dir /var/lib/tarn",
                                                    "logfile /var/log/tarn/tarn-server.log"])
 
     def test_the_file_of_the_image_keeps_protected_mode_on(self) -> None:
@@ -60,11 +60,11 @@ class DefaultsTest(unittest.TestCase):
         self.assertIn("save 3600 1", lines)
 
     def test_the_scripts_save_hourly_unless_the_caller_decides_or_has_no_log(self) -> None:
-        """The rule of a script must not be added to the caller's own."""
+        """The scripts leave the rules to the server."""
         self.file.write_text("appendonly no\n")
-        cases = (([], "3600 1"), (["--appendonly", "yes"], "3600 1"), (["--appendonly", "no"], BUILT_IN),
-                 (["--AppendOnly no"], BUILT_IN), (["--save", "60", "1"], "60 1"), (["--save", ""], '""'),
-                 ([self.file], BUILT_IN), (["--include", self.file], BUILT_IN), (["-"], BUILT_IN))
+        cases = (([], "3600 1"), (["--appendonly", "yes"], "3600 1"), (["--appendonly", "no"], WITHOUT_WAL),
+                 (["--AppendOnly no"], WITHOUT_WAL), (["--save", "60", "1"], "60 1"), (["--save", ""], '""'),
+                 ([self.file], WITHOUT_WAL), (["--include", self.file], WITHOUT_WAL), (["-"], "3600 1"))
         for script in ([TOP / "utils/container/entrypoint", self.server], [TOP / "utils/run"]):
             for words, rules in cases:
                 with self.subTest(script=script[0].name, words=words):

@@ -189,7 +189,7 @@ class Risks(advice.Scenarios):
         self.assertEqual((node.row().id, node.ask("DBSIZE")), (name, len(self.data)))
 
     def test_a_shutdown_that_cannot_replace_deleted_files_fails(self) -> None:
-        node = self.single('save ""')
+        node = self.single('save ""', "appendonly yes")
         moved = Path(node.directory).rename(node.directory + ".moved")
         Path(node.directory).touch()
         delete(moved)

@@ -198,11 +198,11 @@ class Projects(Directory):
         self.assertIn("dump.rdb-log", self.files())
 
     def test_a_project_may_write_into_the_directory_of_the_wal(self):
-        self.write(TARN, *NO_SAVE, a=1)
+        self.write(TARN, *AOF, *NO_SAVE, a=1)
         (self.dir / "log/development.log").write_text("GET /\n")
         self.write(TARN, *NO_SAVE, b=1)
         self.switch()
         self.assertEqual((self.dir / "log/development.log").read_text(), "GET /\n")
-        self.write(TARN, *NO_SAVE, c=1)
+        self.write(TARN, *AOF, *NO_SAVE, c=1)
         self.assertEqual(self.keys(TARN), ["a", "b", "c"])
         self.assertIn("dump.rdb-log", self.files())

@@ -61,7 +61,7 @@ class Imports(Directory):
 
     def test_copying_touching_and_deleting_are_no_change(self):
         self.write(REDIS, a=1)
-        self.write(TARN, *NO_SAVE, b=1)
+        self.write(TARN, *AOF, *NO_SAVE, b=1)
         os.utime(self.dir / "dump.rdb", (1, 1))
         self.assertEqual(self.keys(TARN), ["a", "b"])
         self.move_away(*self.files())
@@ -135,10 +135,34 @@ class Imports(Directory):
             self.switch(*NO_AOF)
             self.assertEqual(self.keys(program, *queue, name="queue"), ["job"])
 
-    def test_save_off_says_that_the_wal_is_on_unless_appendonly_is_set(self):
-        self.assertIn("set appendonly no", self.write(TARN, *NO_SAVE).warnings)
-        for options in (*NO_SAVE, *AOF), ():
-            self.assertNotIn("appendonly", self.write(TARN, *options).warnings)
+
+class SaveOff(Directory):
+    """The meaning of save "" without an appendonly line."""
+
+    def test_nothing_is_stored(self) -> None:
+        self.assertIn("Persistence is off", self.write(TARN, *NO_SAVE, a=1).log)
+        self.assertEqual(self.files(), [])
+        self.start(TARN, *NO_SAVE, name="neighbor")
+        self.assertEqual(self.keys(TARN, *NO_SAVE), [])
+
+    def test_existing_files_are_loaded(self) -> None:
+        for program, options in (REDIS, ()), (REDIS, (*AOF, *NO_SAVE)), (TARN, NO_AOF):
+            self.write(program, *options, a=1)
+            self.assertIn("To keep new writes", self.write(TARN, *NO_SAVE, b=1).warnings)
+            self.assertEqual(self.keys(TARN, *NO_SAVE), ["a"])
+            self.move_away(*self.files())
+
+    def test_an_existing_wal_stays_on_but_that_of_a_neighbor_does_not_count(self) -> None:
+        self.write(TARN, *AOF, *NO_SAVE, a=1)
+        self.assertIn("already has one", self.write(TARN, *NO_SAVE, b=1).warnings)
+        self.assertEqual(self.keys(TARN, *NO_SAVE), ["a", "b"])
+        cache = (*NO_SAVE, "--dbfilename", "cache.rdb")
+        self.write(TARN, *cache, name="cache", c=1)
+        self.assertEqual(self.keys(TARN, *cache, name="cache"), [])
+
+    def test_a_replica_keeps_a_wal_that_has_no_segments_yet(self) -> None:
+        self.write(TARN, "--replicaof", "127.0.0.1", "1")
+        self.assertEqual(self.start(TARN, *NO_SAVE).link.config_get("appendonly"), {"appendonly": "yes"})
 
 
 class WayBack(Directory):
@@ -191,7 +215,7 @@ class WayBack(Directory):
     def test_root_leaves_its_files_to_the_owner_of_the_directory(self):
         if os.geteuid() != 0:
             self.skipTest("needs root")
-        self.write(TARN, *NO_SAVE, a=1)
+        self.write(TARN, *AOF, *NO_SAVE, a=1)
         before = set(self.dir.rglob("*"))
         os.chown(self.dir, 12345, 12345)
         self.switch()
@@ -217,7 +241,7 @@ class WayBack(Directory):
         self.assertIn("incomplete", self.switch(code=EX_DATAERR))
 
     def test_a_failed_switch_leaves_the_data_to_tarn(self):
-        self.write(TARN, *NO_SAVE, a=1)
+        self.write(TARN, *AOF, *NO_SAVE, a=1)
         (self.dir / "appendonlydir").write_text("a file")
         self.assertIn("cannot write the AOF", self.switch(code=74))
         self.write(TARN, *NO_SAVE, b=1)

@@ -148,7 +148,7 @@ class Node:
         with (self.directory / "server.log").open("ab") as log:
             return subprocess.Popen(  # pylint: disable=subprocess-popen-preexec-fn
                 [TARN_SERVER, "--port", str(self.port), "--bind", "127.0.0.1", "--dir", self.directory, "--save", "",
-                 "--workers", os.environ.get("TARN_TEST_WORKERS", "1"), "--enable-debug-command", "yes",
+                 "--appendonly", "yes", "--workers", os.environ.get("TARN_TEST_WORKERS", "1"), "--enable-debug-command", "yes",
                  "--user", "admin", "on", "nopass", "~*", "&*", "+@all", *self.options],
                 stdout=log, stderr=log, preexec_fn=die_with_parent)
 

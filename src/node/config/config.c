@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/config/config_overrides.h"
+#include "node/config/config_persistence.h"
 #include "node/config/config_reader.h"
 #include "node/config/parts.h"
 
@@ -128,6 +129,7 @@ void config_imply_defaults(struct config *config) {
     if (!config_is_given(config, "cluster-bootstrap")) {
         cluster->bootstrap = cluster->remote_peers.count == 0;
     }
+    config_persistence_imply(config);
 }
 
 bool config_entry_is(const struct config_entry *entry, struct span text) {
@@ -470,6 +472,19 @@ static void supersede_edits(struct config *config, const struct assignment *assi
     }
 }
 
+/* Updates the built-in save rules after completed assignments. They apply again once the cluster
+ * has reset its override of `save`. */
+static void follow_save(struct config *config, const struct assignment *assignments, size_t count,
+                        bool is_by_override) {
+    for (size_t i = 0; i < count; i++) {
+        const struct config_entry *entry = assignments[i].entry;
+        if (entry->place == &config->options->server.save) {
+            config->has_built_in_save = is_by_override && !entry->is_overridden && !entry->is_given;
+        }
+    }
+    config_persistence_follow(config);
+}
+
 /* Implements config_try(), or config_set() if the trial has no check. An override of the cluster
  * does not supersede pending edits. */
 static bool set_or_try(struct config *config, const struct span *pairs, size_t count,
@@ -505,6 +520,9 @@ static bool set_or_try(struct config *config, const struct span *pairs, size_t c
     } else {
         set_failed(assignments[failed].name, buffer_span(&reason), error);
     }
+    if (done && trial->check == nullptr) {
+        follow_save(config, assignments, count, !supersedes_edits);
+    }
     if (done && supersedes_edits) {
         supersede_edits(config, assignments, count);
     }
@@ -536,6 +554,7 @@ bool config_try(struct config *config, const struct span *pairs, size_t count,
 struct config *config_sources_new(const struct config *config) {
     struct config *fresh = config_new_as(config, memory_alloc_zeroed(sizeof(struct options)));
     buffer_append_span(&fresh->standard_input, buffer_span(&config->standard_input));
+    atomic_store(&fresh->has_wal, atomic_load(&config->has_wal));
     fresh->arguments = memory_alloc_zeroed((config->argument_count + 1) * sizeof(char *));
     fresh->argument_count = config->argument_count;
     for (size_t i = 0; i < config->argument_count; i++) {
@@ -571,6 +590,20 @@ static void source_take(struct config_entry *entry, const struct config_entry *f
     buffer_clear(&entry->source_text);
     buffer_append_span(&entry->source_text, buffer_span(&fresh->source_text));
     entry->noted = fresh->noted;
+    entry->is_given = fresh->is_given;
+}
+
+/* Updates the built-in save rules after a reload. Call it before source_take(). */
+static void reload_save(struct config *config, const struct config *fresh) {
+    const struct config_entry *save = config_find(config, span_of_string("save"));
+    const struct config_entry *loaded = &fresh->entries[save - config->entries];
+    const bool is_new =
+        save->is_given != loaded->is_given ||
+        !span_equal(buffer_span(&save->source_text), buffer_span(&loaded->source_text));
+    if (is_new && !save->is_overridden) {
+        config->has_built_in_save = fresh->has_built_in_save;
+    }
+    config_persistence_follow(config);
 }
 
 /* What the sources say anew, and is not so already. */
@@ -635,6 +668,7 @@ bool config_reload(struct config *config, struct buffer *notes, struct buffer *e
             buffer_append_span(&config->renames, buffer_span(&fresh->renames));
             buffer_append_string(notes, "Changes to rename-command need a restart\n");
         }
+        reload_save(config, fresh);
         for (size_t i = 0; i < config->count; i++) {
             struct config_entry *entry = &config->entries[i];
             const struct buffer *said = &fresh->entries[i].source_text;

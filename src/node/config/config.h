@@ -22,7 +22,7 @@
 #define CONFIG_LINE_WORDS_MAX 256
 #define CONFIG_INCLUDE_DEPTH_MAX 16
 #define CONFIG_INCLUDE_FILES_MAX 1024
-/* The seconds of the one save rule that is advised beside a log. The built-in rules are Redis'. */
+/* The seconds of the built-in save rule of a server with a WAL: see config_persistence.h. */
 #define CONFIG_SAVE_SECONDS_ADVISED 3600
 
 struct config;
@@ -138,9 +138,8 @@ void config_print_version(const char *program, struct buffer *text);
 /* A config file that says what the configuration is, with explanations. A password is left out: its
  * line is refused until it has one. */
 void config_print_file(const struct config *config, struct buffer *text);
-/* A config file for a new installation. It sets the options that were loaded, and the advised save
- * rule if there is a log and no rule was loaded. All other options are comments, so they follow the
- * defaults of later versions. Passwords are left out as above. */
+/* A config file for a new installation. It sets the options that were loaded. All other options are
+ * comments, so they follow the defaults of later versions. Passwords are left out as above. */
 void config_print_new_file(const struct config *config, struct buffer *text);
 void config_print_man(struct buffer *text); /* roff, with the man macros */
 /* Appends the option reference in Markdown (docs/options.md), including hidden options. */

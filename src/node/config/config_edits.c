@@ -5,6 +5,7 @@
 
 #include "base/hash/crc64.h"
 #include "node/config/config_entries.h"
+#include "node/config/config_persistence.h"
 #include "node/config/config_reader.h"
 
 #include <errno.h>
@@ -62,6 +63,7 @@ static void take_latest(struct config *config, const struct config *fresh) {
 }
 
 void config_edits_loaded(struct config *config, const struct config *fresh) {
+    config_persistence_remember(config);
     take_latest(config, fresh);
     for (size_t i = 0; i < config->count; i++) {
         struct config_entry *entry = &config->entries[i];
@@ -150,8 +152,10 @@ void config_edits_written(struct config *config) {
         if (config_entry_is(entry, value)) {
             buffer_clear(&entry->source_text);
             buffer_append_span(&entry->source_text, value);
+            entry->is_given = loaded->is_given;
         }
     }
+    config_persistence_remember(config);
     take_latest(config, fresh);
     if (config->options->server.aclfile[0] == '\0') {
         user_edits_written(&config->edits.users, span_of_string(fresh->options->server.user));

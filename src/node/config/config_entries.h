@@ -6,6 +6,8 @@
 #include "node/config/config.h"
 #include "node/config/config_user_edits.h"
 
+#include <stdatomic.h>
+
 #ifdef PACKAGE_VERSION
 #define CONFIG_VERSION PACKAGE_VERSION
 #else
@@ -76,6 +78,8 @@ struct config {
     bool has_errors;
     bool has_default_line;     /* the main file, not an included one, has a `user default` line */
     bool has_fixed_password;   /* the command line or standard input sets requirepass */
+    bool has_built_in_save;    /* nobody has set `save`: config_persistence.h */
+    atomic_bool has_wal;       /* the sources turned the WAL on when they were last applied */
     struct file_stamps stamps; /* of the config file and its includes */
     struct config_edits edits;
     struct config_reader *reader; /* NULL until the first look for edits */
@@ -104,7 +108,7 @@ bool config_entry_is_tiny(const struct config_entry *entry);
 /* As config_new(), for sources with relative paths that begin where those of another one do. */
 struct config *config_new_as(const struct config *config, struct options *options);
 /* Returns a configuration with its own options, which config_load() fills from the sources of
- * CONFIG. Any thread, because it reads only fields that do not change after startup. */
+ * CONFIG. Any thread, because it reads only fields that are atomic or constant after startup. */
 struct config *config_sources_new(const struct config *config);
 /* Frees such a configuration and its options. */
 void config_sources_free(struct config *fresh);

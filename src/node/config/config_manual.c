@@ -125,7 +125,8 @@ void config_print_help(const char *program, struct buffer *text) {
               "  --dir DIRECTORY          store the data in this directory\n"
               "  --appendonly no          write no append-only log, so that a crash loses\n"
               "                           the writes since the last snapshot\n"
-              "  --save \"\"                take no periodic snapshots\n"
+              "  --save \"\"                store nothing, unless the append-only log is\n"
+              "                           enabled with --appendonly yes or already exists\n"
               "  --maxmemory SIZE         limit the data to a size such as 1gb or 75%\n"
               "  --maxmemory-policy NAME  at that limit, reject writes (noeviction), or\n"
               "                           evict keys (for example, allkeys-adaptive)\n"
@@ -141,7 +142,7 @@ void config_print_help(const char *program, struct buffer *text) {
               "  --check-config           check the configuration\n"
               "  --print-config           print the configuration, with every option explained\n"
               "  --print-new-config       print a file for a new installation, which sets\n"
-              "                           only the given options and an hourly save\n"
+              "                           only the given options\n"
               "  --switch-to-redis, --switch-to-valkey\n"
               "                           convert the data of a stopped server to the files\n"
               "                           that Redis or Valkey loads with the same options\n"
@@ -219,18 +220,6 @@ static void new_file_row(const struct walk *walk, const struct option *row) {
         return;
     }
     file_help(row, text);
-    if (strcmp(row->name, "save") == 0 && walk->config->options->server.appendonly &&
-        walk->config->options->store.cold_size_max == 0) {
-        buffer_format(
-            text,
-            "# Default: %s\n"
-            "# The append-only log has every write, so one save an hour is enough. Remove\n"
-            "# this rule if you set appendonly no: a crash then loses all writes since\n"
-            "# the last save.\n"
-            "save %d 1\n",
-            row->default_text, CONFIG_SAVE_SECONDS_ADVISED);
-        return;
-    }
     buffer_format(text, "#%s ", row->name);
     default_append(row, text);
     buffer_append_byte(text, '\n');

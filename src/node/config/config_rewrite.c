@@ -223,13 +223,15 @@ static struct config *text_load(const struct config *config, struct span text,
 }
 
 /* Whether the option's current value must not be written. Saving cluster-ignore-overrides would
- * silently make a repair mode permanent. A file cannot have both `user` lines and an ACL file. */
+ * silently make a repair mode permanent. A file cannot have both `user` lines and an ACL file.
+ * The built-in save rules must keep following appendonly after a restart. */
 static bool is_left_out(const struct config *config, const struct config_entry *entry) {
     if (entry->place == &config->options->server.user) {
         return config->options->server.aclfile[0] != '\0' || config->edits.has_aclfile;
     }
     return entry->is_overridden || config_entry_is_edited(entry) ||
-           entry->place == &config->options->cluster.ignore_overrides;
+           entry->place == &config->options->cluster.ignore_overrides ||
+           (entry->place == &config->options->server.save && config->has_built_in_save);
 }
 
 /* Marks the options that were changed while the server ran. acl-pubsub-default changes what the old

@@ -768,10 +768,13 @@ static const struct option rows[] = {
         .flags = OPTION_SHARED | OPTION_CRITICAL(1),
         .offset = offsetof(struct server_options, appendonly),
         .default_text = "yes",
-        .help = "Records every write in the append-only log (WAL). A change with CONFIG SET waits "
-                "for any running snapshot and then takes a new one. INFO shows "
-                "aof_rewrite_scheduled:1 or aof_rewrite_in_progress:1 until the change is "
-                "complete. Then check aof_last_bgrewrite_status and aof_last_write_status.",
+        .help =
+            "Records every write in the append-only log (WAL). With save \"\" in the config file "
+            "or on the command line, the default is no, unless dir already has a WAL, or the "
+            "node uses cluster mode or tiered storage. A change with CONFIG SET waits "
+            "for any running snapshot and then takes a new one. INFO shows "
+            "aof_rewrite_scheduled:1 or aof_rewrite_in_progress:1 until the change is "
+            "complete. Then check aof_last_bgrewrite_status and aof_last_write_status.",
     },
     {
         .name = "appendfsync",
@@ -791,11 +794,13 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, save),
         .custom = &save_points,
         .words_per_line = SAVE_WORDS,
-        .default_text = "3600 1 300 100 60 10000",
+        .default_text = "3600 1",
         .help =
             "Saves a snapshot and an RDB file after the given number of seconds if at least the "
             "given number of changes occurred. Up to 64 rules can be given. An empty value "
-            "disables periodic saves. The default rules do not apply when cold-size-max is set.",
+            "disables periodic saves, and changes the default of appendonly. Without the WAL, the "
+            "default is that of Redis: 3600 1 300 100 60 10000. The default rules do not apply "
+            "when cold-size-max is set.",
     },
     {
         .name = "dbfilename",

@@ -166,8 +166,6 @@ bool cold_setup_apply(struct server *server, struct buffer *error) {
     if (!cold_setup_validate(server, error)) {
         return false;
     }
-    server->options->server.save_is_suspended =
-        size_max != 0 && config_is_default(server->config, "save");
     if (drills(node) && !TARN_CHECKS) {
         buffer_append_string(error, "cold-spills-all needs a build with --enable-checks");
         return false;

@@ -12,6 +12,7 @@
 #include "node/server/server.h"
 #include "node/server/shutdown_watchdog.h"
 #include "node/server/start_check.h"
+#include "node/server/start_names.h"
 #include "node/server/switch_to_redis.h"
 
 #include <errno.h>
@@ -159,6 +160,11 @@ int main(int argc, char **argv) {
     struct config *config =
         config_new(&options, server_command_families, server_command_families_count);
     enum config_request request = config_load_arguments(config, argc, argv, &notes, &error);
+    if (request == CONFIG_REQUEST_RUN || request == CONFIG_REQUEST_CHECK ||
+        request == CONFIG_REQUEST_PRINT_CONFIG || request == CONFIG_REQUEST_SWITCH_TO_REDIS ||
+        request == CONFIG_REQUEST_SWITCH_TO_VALKEY) {
+        start_names_settle_wal(config, &options, &notes);
+    }
     if (request == CONFIG_REQUEST_CHECK && !start_check(config, &options, &notes, &error)) {
         request = CONFIG_REQUEST_FAIL;
     }

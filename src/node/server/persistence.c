@@ -13,6 +13,7 @@
 #include "core/oplog/recovery.h"
 #include "core/oplog/segments.h"
 #include "node/cluster/cluster_claims.h"
+#include "node/config/config_persistence.h"
 #include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
 #include "node/server/first_import.h"
@@ -67,7 +68,8 @@ struct persistence {
     unsigned char node_id[OPLOG_NODE_ID_BYTES]; /* zeros: none was recovered */
     bool is_partial; /* the log could not be read: others are to have what it held */
     uint64_t snapshot_bytes;
-    bool is_found; /* a snapshot or a log */
+    bool is_found;       /* a snapshot or a log */
+    bool is_implied_off; /* the WAL is off only because of save "" */
     struct redis_data redis;
 };
 
@@ -301,19 +303,6 @@ static int check_redis_files(const struct server *server, struct persistence *pe
     return code;
 }
 
-/* In Redis, save "" alone turns all persistence off. Says that it does not do so here. */
-static void warn_of_default_wal(const struct server *server) {
-    const struct server_options *options = &server->options->server;
-    if (options->save.count == 0 && options->appendonly &&
-        !config_is_given(server->config, "appendonly")) {
-        log_warning("Snapshots are off, but the append-only log (WAL) is on by default, so the "
-                    "data in %s/%s survives a restart. To keep nothing, set appendonly no, and "
-                    "start in a directory without Tarn data. To keep the WAL without this warning, "
-                    "set appendonly yes.",
-                    options->dir, server_file_name(server, SAVING_LOG).text);
-    }
-}
-
 static int start_check(struct server *server) {
     struct persistence *persistence = server->persistence;
     persistence->to_check_bytes = bytes_to_check(persistence);
@@ -373,6 +362,7 @@ int persistence_claim(struct server *server) {
     mutex_init(&persistence->mutex, MUTEX_LOG_CHECK);
     clock_condition_init(&persistence->changed);
     directory_claim_init(&persistence->claim, server->options);
+    persistence->is_implied_off = config_persistence_is_implied_off(server->config);
     int error = disk_open(&persistence->folder, ".");
     if (error != 0) {
         log_warning("Cannot open the directory %s: %s", server->options->server.dir,
@@ -407,9 +397,6 @@ int persistence_prepare(struct server *server) {
     }
     if (code == 0) {
         code = check_redis_files(server, persistence);
-    }
-    if (code == 0) {
-        warn_of_default_wal(server);
     }
     /* Where none is wanted any more, what it has acknowledged is loaded all the same. */
     if (code == 0 && persistence->log_folder != NULL) {
@@ -709,6 +696,11 @@ static int end_loading(struct server *server) {
                                                     : START_IMPORT_NONE,
                           !persistence->has_skipped);
         redis_data_warn(redis);
+    }
+    if (code == 0 && (persistence->is_found || persistence->has_imported) &&
+        persistence->is_implied_off) {
+        log_warning("Existing data was loaded, but save \"\" turns persistence off, so a restart "
+                    "returns to the same data. To keep new writes, set appendonly yes.");
     }
     server->loaded_keys = atomic_load(&loading->keys) + persistence->imported.keys;
     server->loaded_keys_expired = persistence->imported.expired_keys;

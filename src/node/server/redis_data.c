@@ -77,9 +77,9 @@ static struct start_redis facts_of(const struct redis_data *data) {
     const bool is_same =
         data->memory.relation != AOF_NEVER_SEEN && data->memory.fingerprint == aof->fingerprint;
     return (struct start_redis){
-        .appendonly = !options->appendonly                          ? START_AOF_OFF
-                      : config_is_given(data->config, "appendonly") ? START_AOF_ON
-                                                                    : START_AOF_DEFAULT,
+        .appendonly = !config_is_given(data->config, "appendonly") ? START_AOF_DEFAULT
+                      : options->appendonly                        ? START_AOF_ON
+                                                                   : START_AOF_OFF,
         .is_replica = options->replicaof.count > 0,
         .has_neighbor = data->claim->neighbor.text[0] != '\0',
         .has_own_aof_name = !config_is_default(data->config, "appenddirname") ||
@@ -292,7 +292,7 @@ void redis_data_warn(const struct redis_data *data) {
     } else if (facts->has_aof) {
         log_warning("The Redis file %s is stale: Tarn does not write to it. %s", data->aof.path,
                     advice);
-    } else if (facts->appendonly == START_AOF_OFF || data->options->cluster.enabled) {
+    } else if (!data->options->server.appendonly || data->options->cluster.enabled) {
         return;
     } else if (facts->has_rdb && data->rdb_origin != RDB_ORIGIN_TARN) {
         log_warning("The Redis file %s is stale after each write, until the next save. %s",

@@ -1,8 +1,43 @@
 #include "node/server/start_names.h"
 
+#include "node/config/config_persistence.h"
 #include "node/config/data_folder.h"
 
 #include <sysexits.h>
+
+static bool directory_has_wal(const struct options *options) {
+    struct disk home;
+    if (disk_open(&home, options->server.dir) != 0) {
+        return false; /* Startup fails later, with the reason. */
+    }
+    const bool has_wal = directory_claim_finds_wal(options, &home);
+    disk_close(&home);
+    return has_wal;
+}
+
+void start_names_settle_wal(struct config *config, const struct options *options,
+                            struct buffer *notes) {
+    if (options->server.save.count > 0 || config_is_given(config, "appendonly")) {
+        return;
+    }
+    if (options->cluster.enabled) {
+        buffer_append_string(notes, "In cluster mode, the append-only log (WAL) stays on despite "
+                                    "save \"\". To turn it off, set appendonly no.\n");
+    } else if (options->server.appendonly) {
+        return; /* Tiered storage needs the WAL. */
+    } else if (directory_has_wal(options)) {
+        config_persistence_keep_wal(config);
+        buffer_format(notes,
+                      CONFIG_WARNING
+                      "The append-only log (WAL) stays on despite save \"\", because "
+                      "%s already has one. To keep it on in an empty directory too, set appendonly "
+                      "yes. To store nothing, start in an empty directory.\n",
+                      options->server.dir);
+    } else {
+        buffer_append_string(notes, "Persistence is off because of save \"\". To keep writes "
+                                    "across restarts, set appendonly yes.\n");
+    }
+}
 
 /* Checks the WAL directory of the chosen names. A server that needs no WAL ignores a directory
  * without one, because it may belong to a project. */

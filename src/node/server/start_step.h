@@ -46,8 +46,8 @@ enum start_role start_role(const struct start_found *found);
 
 /* ---- the files of Redis ---- */
 
-/* Tarn's default for appendonly is yes and that of Redis is no, so the default says nothing about
- * which file Redis has used. */
+/* Tarn's default for appendonly differs from that of Redis, so the default says nothing about which
+ * file Redis has used. */
 enum start_aof { START_AOF_DEFAULT, START_AOF_ON, START_AOF_OFF };
 
 struct start_redis {

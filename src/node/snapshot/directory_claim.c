@@ -191,6 +191,20 @@ static void note_file(void *context, const char *name) {
     }
 }
 
+/* Examines all sets of names in the directory. Returns 0 or a negative errno. */
+static int survey_run(struct survey *survey) {
+    char derived[DISK_PREFIX_BYTES];
+    derive_prefix(survey->claim->self.dbfilename, derived);
+    add_set(survey, span_of_string(""));
+    add_set(survey, span_of_string(derived));
+    return survey->home->list(survey->home->context, note_file, survey);
+}
+
+static void survey_free(struct survey *survey) {
+    memory_free(survey->candidates);
+    memory_free(survey->sets);
+}
+
 /* ---- messages ---- */
 
 /* Appends the name of a directory that the set occupies, and its owner. */
@@ -325,12 +339,8 @@ static void accept_choice(struct directory_claim *claim, const struct survey *su
 int directory_claim_choose(struct directory_claim *claim, struct disk *home,
                            const struct claim_request *request, struct buffer *report) {
     struct survey survey = {.claim = claim, .request = request, .home = home};
-    char derived[DISK_PREFIX_BYTES];
-    derive_prefix(claim->self.dbfilename, derived);
     lock_directory(claim, home);
-    add_set(&survey, span_of_string(""));
-    add_set(&survey, span_of_string(derived));
-    const int error = home->list(home->context, note_file, &survey);
+    const int error = survey_run(&survey);
     const struct claim_choice choice = claim_choose(survey.sets, survey.count);
     int code = 0;
     if (error != 0) {
@@ -347,9 +357,34 @@ int directory_claim_choose(struct directory_claim *claim, struct disk *home,
     if (code != 0) {
         directory_claim_cancel(claim);
     }
-    memory_free(survey.candidates);
-    memory_free(survey.sets);
+    survey_free(&survey);
     return code;
+}
+
+/* Whether the set has a WAL directory that a server has locked before. A replica's directory has no
+ * segments before its first sync, and at the start of a full sync. */
+static bool has_wal_lock(const struct disk *home) {
+    char path[2 * DISK_NAME_BYTES_MAX];
+    snprintf(path, sizeof(path), "%s/" DISK_LOCK_NAME, disk_name(home, SAVING_LOG).text);
+    return faccessat(disk_directory_fd(home), path, F_OK, 0) == 0;
+}
+
+bool directory_claim_finds_wal(const struct options *options, const struct disk *home) {
+    char snapshot[DISK_NAME_BYTES_MAX];
+    saving_file_name(options->server.dbfilename, snapshot);
+    const struct claim_request request = {
+        .snapshot = snapshot, .needs_wal = true, .is_startup = true};
+    struct directory_claim claim;
+    directory_claim_init(&claim, options);
+    struct survey survey = {.claim = &claim, .request = &request, .home = home};
+    (void)survey_run(&survey); /* directory_claim_choose() reports the error. */
+    const struct claim_choice choice = claim_choose(survey.sets, survey.count);
+    const struct candidate *chosen = &survey.candidates[choice.set];
+    const bool is_found = (choice.verdict == CLAIM_OWN || choice.verdict == CLAIM_IN_USE) &&
+                          (chosen->has_wal || has_wal_lock(&chosen->home));
+    survey_free(&survey);
+    directory_claim_free(&claim);
+    return is_found;
 }
 
 void directory_claim_cancel(struct directory_claim *claim) {

@@ -58,6 +58,9 @@ void directory_claim_renew(struct directory_claim *claim, const struct disk *hom
  * until another server takes these names. */
 bool directory_claim_may_clean(const struct directory_claim *claim, const struct disk *home);
 
+/* Whether a server with these options has a WAL in HOME, or is about to begin it again. Takes no
+ * lock, and logs nothing. */
+bool directory_claim_finds_wal(const struct options *options, const struct disk *home);
 /* Whether the running server with these options has locked the names of HOME. Any thread. */
 bool directory_claim_is_held(const struct options *options, const struct disk *home);
 /* Writes the prefix of the temporary files of a server. It is empty for the default dbfilename. */

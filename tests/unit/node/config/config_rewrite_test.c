@@ -2,6 +2,7 @@
  * whatever was set since, the file that it leaves gives the same configuration to the next start.
  * So does what --print-config writes. */
 #include "node/config/config.h"
+#include "node/config/config_persistence.h"
 #include "node/server/server.h"
 
 #include "tests/simulation/seeds.h"
@@ -391,9 +392,15 @@ static void edit_and_rewrite(uint64_t seed) {
     ck_assert(config_rewrite(running, &text));
     ck_assert(config_rewrite(running, &text));
     struct config *next = start(&options[3]);
+    /* An edit that adds save "" does not turn off the WAL of a running server. */
+    const bool keeps_wal =
+        options[1].server.appendonly && config_persistence_is_implied_off(edited);
     for (size_t i = 0; i < UNIT_COUNT(tables); i++) {
         for (size_t j = 0; j < tables[i]->count; j++) {
             const char *name = tables[i]->rows[j].name;
+            if (name != NULL && keeps_wal && strcmp(name, "appendonly") == 0) {
+                continue;
+            }
             if (name != NULL && !agree(original, edited, name) && !agree(next, edited, name)) {
                 ck_abort_msg("seed %llu: the edit of %s is lost", (unsigned long long)seed, name);
             }

@@ -7,10 +7,6 @@ metrics-port 9121
 {{- if not (regexMatch "(?im)^\\s*metrics-hosts\\s" .Values.commonConfiguration) }}
 metrics-hosts {{ include "tarn.webHosts" . }}
 {{- end }}
-{{- /* Save rules add up, so the user's rules replace this one. */}}
-{{- if not (regexMatch "(?im)^\\s*save\\s" .Values.commonConfiguration) }}
-save 3600 1
-{{- end }}
 protected-mode no
 {{- if ((.Values.resources).limits).memory }}
 maxmemory 70%
