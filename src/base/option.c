@@ -407,6 +407,27 @@ void option_format(const struct option *row, const void *place, struct buffer *t
     }
 }
 
+bool option_lacks_unit(const struct option *row, struct span text) {
+    constexpr int64_t PLAUSIBLE_SECONDS_MIN = 600;
+    int64_t seconds = 0;
+    return (row->flags & OPTION_RETENTION) != 0 && number_parse(text, &seconds) && seconds > 0 &&
+           seconds < PLAUSIBLE_SECONDS_MIN;
+}
+
+bool option_settle_disk_limit(const struct option *row, void *place, struct buffer *error) {
+    constexpr int64_t PLAUSIBLE_KIB_MIN = 16;
+    const int64_t size_bytes = *(const int64_t *)place;
+    if (size_bytes <= 0 || size_bytes >= PLAUSIBLE_KIB_MIN * 1024) {
+        return true;
+    }
+    buffer_format(error,
+                  "argument must be 0 or at least %" PRId64 "kb, because a limit of %" PRId64
+                  " bytes would delete data. Add a unit such as mb or gb%s",
+                  PLAUSIBLE_KIB_MIN, size_bytes,
+                  row->type == OPTION_MEMORY_OR_PERCENT ? ", or a percent sign" : "");
+    return false;
+}
+
 static void format_memory_units(int64_t size_bytes, struct buffer *line) {
     static const struct {
         int64_t bytes;

@@ -64,6 +64,8 @@ enum option_flag {
      * override. Ports, addresses, files, logging and a node's role are each node's own. */
     OPTION_SHARED = 1 << 14,
     OPTION_CREDENTIAL = 1 << 15, /* is set on all nodes, too, but never enters the Raft log */
+    /* Seconds in an int64_t, of which a lower value deletes data: see option_lacks_unit(). */
+    OPTION_RETENTION = 1 << 16,
 };
 
 /* A flag of the options in which nodes must not differ. They exchange digests of these options in
@@ -154,6 +156,15 @@ bool option_parse(const struct option *row, void *place, const struct span *argu
 /* The same from one text, as CONFIG SET gives it: rows with OPTION_MULTI split it at spaces. */
 bool option_parse_text(const struct option *row, void *place, struct span text,
                        struct buffer *error);
+
+/* Whether the text is a small number without a unit, for an OPTION_RETENTION row. It counts as
+ * seconds, but may well mean hours or days, so it must not lower the value. Larger numbers are
+ * accepted, because CONFIG GET shows seconds. */
+[[nodiscard]] bool option_lacks_unit(const struct option *row, struct span text);
+/* A `settle` for a limit on disk space, of which a lower value deletes data. Refuses a size so
+ * small that its unit or percent sign must be missing. */
+[[nodiscard]] bool option_settle_disk_limit(const struct option *row, void *place,
+                                            struct buffer *error);
 
 /* Appends the value as CONFIG GET shows it. */
 void option_format(const struct option *row, const void *place, struct buffer *text);

@@ -22,6 +22,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sysexits.h>
 #include <unistd.h>
 
@@ -548,6 +549,7 @@ static bool read_time(struct arguments *arguments) {
 
 int main(int argc, char **argv) {
     files_keep_standard_numbers();
+    umask(umask(0) | S_IRWXG | S_IRWXO); /* Exports have the same values as the WAL. */
     if (argc >= 2 && strcmp(argv[1], "diverged") == 0) {
         return diverged_run(argc - 2, argv + 2);
     }

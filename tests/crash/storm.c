@@ -149,7 +149,7 @@ static void options_choose(struct storm *storm) {
              "--workers %u --appendfsync %s --log-segment-size %u "
              "--auto-aof-rewrite-min-size %u --rdbcompression %s --hash-max-listpack-entries %u "
              "--list-max-listpack-size %u --set-max-listpack-entries %u "
-             "--set-max-intset-entries %u --zset-max-listpack-entries %u --undo-window %u "
+             "--set-max-intset-entries %u --zset-max-listpack-entries %u --undo-window %us "
              "--log-direct %s",
              workers, sync, 4096U << random_below(random, 10), 1048576U << random_below(random, 5),
              random_below(random, 4) == 0 ? "no" : "yes", entries, entries, entries, entries,

@@ -227,7 +227,7 @@ START_TEST(old_log_goes_first_and_then_the_oldest_divergence_files) {
     ck_assert(server_has(&server, OLDER));
     server_expect_log(&server, "Removed 0000000001-0123456789abcdef-00000000000000000100.log");
     expect_soon(client, "+OK", "SET key value");
-    EXPECT(client, "+OK", "CONFIG SET divergence-size-max 1000");
+    EXPECT(client, "+OK", "CONFIG SET divergence-size-max 16kb");
     wait_for(client, "tarn_disk_divergence_bytes", 100, 100);
     ck_assert(server_has(&server, YOUNGEST));
     redisFree(client);

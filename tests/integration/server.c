@@ -289,6 +289,7 @@ void server_remove_folder(const char *folder) {
                                            "cold/*",
                                            "cold",
                                            "clock-status",
+                                           "undo-status",
                                            "compression-used",
                                            "sync-in-progress"};
     char path[128];

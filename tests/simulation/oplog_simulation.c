@@ -584,7 +584,7 @@ static void step(struct simulation *simulation) {
         }
         break;
     case 6:
-        oplog_renew(oplog);
+        (below(simulation, 2) == 0 ? oplog_renew : oplog_end_segment)(oplog);
         oplog_trim(oplog, simulation->snapshot_position);
         break;
     case 7:

@@ -228,7 +228,7 @@ class Rewinds(unittest.TestCase):
             self.assertNotIn("sync: receiving", old.log())
 
     def test_slots_are_copied_beyond_the_disk_limit(self) -> None:
-        with TwoSites(copies=(2, 1), config=f"{CONFIG}undo-window-size 1", round_trip_ms=2) as cluster:
+        with TwoSites(copies=(2, 1), config=f"{CONFIG}undo-window-size 16kb", round_trip_ms=2) as cluster:
             cluster.form()
             old = cluster.east.primary()
             write_keys(old, 5000, 1000)

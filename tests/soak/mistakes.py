@@ -200,7 +200,7 @@ def change_names(session: Session) -> None:
 def change_option(session: Session) -> None:
     """Changes a critical option on one node only."""
     machine = session.victim()
-    option = session.random.choice(("maxmemory-policy allkeys-random", "appendfsync no", "write-quorum 3", "undo-window 60",
+    option = session.random.choice(("maxmemory-policy allkeys-random", "appendfsync no", "write-quorum 3", "undo-window 1m",
                                     "min-replicas-to-write 9", "cluster-node-timeout 7000"))
     session.deployment.note(f"CONFIG SET {option} at {machine}")
     session.deployment.ask(machine, "CONFIG", "SET", *option.split())

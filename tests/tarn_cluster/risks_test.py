@@ -62,6 +62,11 @@ class Plans(unittest.TestCase):
         self.assertIn("maxmemory 512 means 512 bytes. Did you mean 512mb?", risks({"maxmemory": "512"}))
         self.assertEqual(risks({"maxmemory": str(200 * MIB)}), "")
 
+    def test_a_shorter_undo_window_is_named(self) -> None:
+        for value, is_named in ("6", True), ("30M", True), ("0", True), ("1h", False), ("6h", False), ("soon", False):
+            text = risks({"undo-window": value}, aof_enabled=1, tarn_undo_window_seconds=3600)
+            self.assertEqual("history will be deleted" in text, is_named, value)
+
     def test_turning_off_the_wal_is_named_only_where_it_is_on(self) -> None:
         self.assertIn("(WAL) will be turned off", risks({"appendonly": "No"}, aof_enabled=1))
         self.assertEqual(risks({"appendonly": "no"}, aof_enabled=0) + risks({"appendonly": "yes"}, aof_enabled=1), "")

@@ -157,7 +157,7 @@ class KeepNewer(Operations):
 
         folders = os.path.join(drained.server.directory, "undo", "former-*")
         self.assertEqual(len(glob.glob(folders)), 1)
-        drained.ask("CONFIG", "SET", "undo-window", 1)
+        drained.ask("CONFIG", "SET", "undo-window", "1s")
         wait_until("the former log is removed", lambda: drained.info("tarn_undo_former_logs") == "0")
         self.assertEqual(glob.glob(folders), [])
 

@@ -167,7 +167,7 @@ class Backup:
                            "compression_saved_bytes": sum(source.nodes[-1].saved_bytes for source in self.sources),
                            "nodes": len(self.cluster.nodes), "origin": self.origin, "shards": shards}, indent=2)
         if self._config:
-            draft.write(CONFIG, json.dumps(asdict(self._config), indent=2), 0o600)
+            draft.write(CONFIG, json.dumps(asdict(self._config), indent=2))
         draft.check_sizes({shard["file"]: shard["bytes"] for shard in shards})
         self._count(0)
         draft.write(DESCRIPTION, text)

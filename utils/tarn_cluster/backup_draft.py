@@ -35,9 +35,9 @@ class Draft(NamedTuple):
         """Creates or replaces a large file."""
         return self.storage.create(os.path.join(self.path, name), expected_bytes)
 
-    def write(self, name: str, text: str, mode: int = 0o666) -> None:
+    def write(self, name: str, text: str) -> None:
         """Creates a text file."""
-        self.storage.write(os.path.join(self.path, name), text.encode() + b"\n", mode)
+        self.storage.write(os.path.join(self.path, name), text.encode() + b"\n")
 
     def mark(self, name: str = "") -> str:
         """Creates a marker, which shows that files without a cluster.json are those of a backup. Returns its name."""

@@ -102,6 +102,18 @@ def divergence_notes(cluster: Cluster) -> List[str]:
             "divergence files. See: tarn-log diverged list"] if nodes else []
 
 
+def kept_file_notes(cluster: Cluster) -> List[str]:
+    """Lists the files that keep deleted values until somebody deletes them. A recent divergence has its own note."""
+    notes = []
+    for node in cluster.nodes.values():
+        names = [name for name in node.info.get("tarn_kept_files", "").split(",")
+                 if name and not (name.endswith("divergence") and node.number("tarn_divergence_effects"))]
+        if names:
+            notes.append(f"Note: the data directory of {node.address} has files that were kept for recovery, and may contain "
+                         f"deleted values: {', '.join(names)}. Delete them when you no longer need them.")
+    return notes
+
+
 def incident_notes(cluster: Cluster) -> List[str]:
     """Names the nodes that work now, but keep restarting or had their files deleted. The cause may persist."""
     notes = []

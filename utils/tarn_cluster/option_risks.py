@@ -18,6 +18,7 @@ CLIENT_MEMORY_MIN = 128 << 10       # as in client_memory_limit(), src/node/work
 WAL_BYTES_MIN = 1 << 20             # a lower log-size-max acts as this
 PERCENT_OPTIONS = ("maxmemory", CLIENTS_OPTION, "log-size-max")     # take a size or a percentage
 PLAUSIBLE_BYTES_MIN = 100_000       # a smaller size without a unit is probably a typing error
+SECONDS_OF_UNIT = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
 Options = Mapping[str, str]
 
@@ -29,7 +30,7 @@ def option_risks(cluster: Cluster, options: Mapping[str, Options]) -> List[str]:
     lines = list(dict.fromkeys(line for node in nodes for line in _unit_warnings(options[node.id])))
     affected: Dict[str, List[Node]] = {}
     for node in nodes:
-        for risk in (_of_client_memory, _of_connections, _of_client_buffers, _of_wal):
+        for risk in (_of_client_memory, _of_connections, _of_client_buffers, _of_wal, _of_undo_window):
             for text in risk(node, options[node.id]) if node.info else ():
                 affected.setdefault(text, []).append(node)
     return lines + [f"Warning: on {named(node.address for node in group)}, {text}." for text, group in affected.items()]
@@ -96,3 +97,12 @@ def _of_wal(node: Node, options: Options) -> Iterator[str]:
     if options.get("appendonly", "").lower() == "no" and node.number("aof_enabled"):
         yield ("the append-only log (WAL) will be turned off. After a crash, a node will lack all writes since its last snapshot"
                + (". Point-in-time recovery (undo) and backup --at will stop working" if node.is_tarn else ""))
+
+
+def _of_undo_window(node: Node, options: Options) -> Iterator[str]:
+    """Describes the history that a shorter window deletes."""
+    match = re.fullmatch("([0-9]+)([smhd]?)", options.get("undo-window", "").lower())
+    before = node.number("tarn_undo_window_seconds")
+    if match and node.number("aof_enabled") and (after := int(match[1]) * SECONDS_OF_UNIT[match[2]]) < before:
+        yield (f"undo-window will shrink from {before} to {after} seconds. Older point-in-time recovery history will be "
+               "deleted, and raising the value does not bring it back")

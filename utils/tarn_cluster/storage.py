@@ -63,16 +63,16 @@ class LocalStorage:
             return file.read()
 
     @contextmanager
-    def create(self, path: str, _expected_bytes: int = 0, mode: int = 0o666) -> Iterator[IO[bytes]]:
-        """Creates or replaces a file, which is durable when the block ends."""
-        with _failing_to("write", path), open(path, "wb", opener=lambda name, flags: os.open(name, flags, mode)) as file:
+    def create(self, path: str, _expected_bytes: int = 0) -> Iterator[IO[bytes]]:
+        """Creates or replaces a file, which is durable when the block ends. Only its owner can read a new file."""
+        with _failing_to("write", path), open(path, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
             yield file
             file.flush()
             os.fsync(file.fileno())
 
-    def write(self, path: str, content: bytes, mode: int = 0o666) -> None:
+    def write(self, path: str, content: bytes) -> None:
         """Creates or replaces a small file."""
-        with self.create(path, mode=mode) as file:
+        with self.create(path) as file:
             file.write(content)
 
     def delete(self, path: str) -> None:
@@ -162,7 +162,7 @@ class RemoteStorage:
         """Call write() for another file first, so that the options suit the bucket."""
         return self.rclone.upload(path, expected_bytes)
 
-    def write(self, path: str, content: bytes, _mode: int = 0) -> None:
+    def write(self, path: str, content: bytes) -> None:
         """The remote decides who may read the file. The first call finds the options that a bucket needs."""
         refusal = None
         while True:

@@ -17,7 +17,7 @@ from .command_line import NOT_FINISHED, agreed
 from .database_set import databases_text
 from .effort import amount_of, measure_echo, plan_text
 from .findings import (divergence_notes, findings, growth_notes, quorum_notes, swap_notes, sync_notes, unsharded_notes,
-                       incident_notes, of_settings)
+                       incident_notes, kept_file_notes, of_settings)
 from .findings_membership import LONE_NODE_WARNING, outsider_finding
 from .findings_sites import require_leader
 from .findings_users import user_notes
@@ -135,7 +135,8 @@ class Run:
                 *unsharded_notes(cluster), *growth_notes(cluster),
                 *incident_notes(cluster), *intended_quorum_notes(cluster), *surplus_notes(cluster),
                 *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
-                *divergence_notes(cluster), *user_notes(cluster), *compression.compression_notes(cluster),
+                *divergence_notes(cluster), *kept_file_notes(cluster),
+                *user_notes(cluster), *compression.compression_notes(cluster),
                 *capacity_plans.replica_notes(cluster), *unsafe_scripts.check_notes(cluster), *risk_notes(cluster),
                 *setup_notes(cluster), *rescue_notes(cluster), *pending_notes(cluster), *requirepass_warnings(cluster)]
         for note in said:

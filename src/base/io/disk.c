@@ -26,8 +26,10 @@
 #include <unistd.h>
 
 #define BLOCK_BYTES 4096
-#define FILE_MODE 0644
-#define PRIVATE_FILE_MODE 0600
+#define FILE_MODE 0600
+#define DIRECTORY_MODE 0700
+#define SHARED_FILE_MODE 0644
+#define SHARED_DIRECTORY_MODE 0755
 
 struct disk_file {
     int fd;
@@ -41,7 +43,7 @@ struct folder {
     int fd;
     struct mutex lock_mutex;
     int lock_fd; /* -1: not claimed */
-    bool is_private;
+    bool follows_umask;
 };
 
 /* Ends the operation that disk_watch_begin() announced. Converts the result of its system call to 0
@@ -70,7 +72,7 @@ static struct disk_file *file_open(void *context, const char *name, bool create,
     const struct folder *folder = context;
     int flags = O_RDWR | O_CLOEXEC | (create ? O_CREAT | O_EXCL : 0);
     disk_watch_begin(0);
-    int fd = openat(folder->fd, name, flags, folder->is_private ? PRIVATE_FILE_MODE : FILE_MODE);
+    int fd = openat(folder->fd, name, flags, folder->follows_umask ? SHARED_FILE_MODE : FILE_MODE);
     disk_watch_end();
     /* Who only reads a file needs no right to write to it. */
     if (fd < 0 && !create && (errno == EACCES || errno == EROFS)) {
@@ -421,7 +423,7 @@ static void open_folder(struct disk *disk, int fd) {
     struct folder *folder = memory_alloc(sizeof(*folder));
     folder->fd = fd;
     folder->lock_fd = -1;
-    folder->is_private = false;
+    folder->follows_umask = false;
     mutex_init(&folder->lock_mutex, MUTEX_FOLDER_LOCK);
     *disk = (struct disk){
         .context = folder,
@@ -468,9 +470,9 @@ static int open_path(struct disk *disk, int above, const char *path) {
     return is_link ? -ENOLINK : -error;
 }
 
-static int make_path(struct disk *disk, int above, const char *path) {
+static int make_path(struct disk *disk, int above, const char *path, mode_t mode) {
     disk_watch_begin(0);
-    bool is_made = finish(mkdirat(above, path, 0755)) == 0;
+    bool is_made = finish(mkdirat(above, path, mode)) == 0;
     if (!is_made && errno != EEXIST) {
         return -errno;
     }
@@ -488,7 +490,8 @@ static int make_path(struct disk *disk, int above, const char *path) {
 
 static int folder_open_inside(void *context, const char *name, bool makes, struct disk *inside) {
     const struct folder *folder = context;
-    return makes ? make_path(inside, folder->fd, name) : open_path(inside, folder->fd, name);
+    const mode_t mode = folder->follows_umask ? SHARED_DIRECTORY_MODE : DIRECTORY_MODE;
+    return makes ? make_path(inside, folder->fd, name, mode) : open_path(inside, folder->fd, name);
 }
 
 static int folder_remove_inside(void *context, const char *name) {
@@ -508,7 +511,7 @@ static void folder_end(void *context) {
 }
 
 int disk_open(struct disk *disk, const char *path) {
-    return make_path(disk, AT_FDCWD, path);
+    return make_path(disk, AT_FDCWD, path, DIRECTORY_MODE);
 }
 
 bool disk_has(const struct disk *disk, const char *name) {
@@ -561,9 +564,9 @@ struct disk_name disk_name_with(const char *prefix, const char *usual) {
 
 /* ---- disk_guard.h ---- */
 
-void disk_set_private(const struct disk *disk) {
+void disk_follow_umask(const struct disk *disk) {
     ASSERT(disk->open == file_open);
-    ((struct folder *)disk->context)->is_private = true;
+    ((struct folder *)disk->context)->follows_umask = true;
 }
 
 int disk_directory_fd(const struct disk *disk) {
@@ -611,6 +614,17 @@ size_t disk_peek_direct(const struct disk *disk, const char *name, void *bytes, 
 static int look_up(int directory, const char *path, struct stat *status) {
     disk_watch_begin(0);
     return finish(fstatat(directory, path, status, 0));
+}
+
+bool disk_is_open_to_others(const struct disk *disk, const char *name) {
+    struct stat status;
+    return look_up(disk_directory_fd(disk), name, &status) == 0 && S_ISREG(status.st_mode) &&
+           (status.st_mode & (S_IRWXG | S_IRWXO)) != 0;
+}
+
+void disk_close_to_others(const struct disk *disk, const char *name) {
+    disk_watch_begin(0);
+    (void)finish(fchmodat(disk_directory_fd(disk), name, FILE_MODE, 0));
 }
 
 bool disk_lacks(const struct disk *disk, const char *name) {

@@ -5,6 +5,8 @@
  * closed. The folder may be renamed meanwhile. Functions answer 0 or a negative errno, sizes where
  * they say so. Any thread; one file is written by one thread at a time, and read() and sync() may
  * run beside that.
+ *
+ * New files and directories are closed to other users, unless disk_follow_umask() was called.
  */
 #ifndef TARN_IO_DISK_H
 #define TARN_IO_DISK_H

@@ -8,8 +8,13 @@
 
 #include "base/io/disk.h"
 
-/* Creates all later files with mode 0600. Call it before the disk is shared. */
-void disk_set_private(const struct disk *disk);
+/* Lets the umask decide who can read the files and directories that this disk creates later, as
+ * Redis does. Otherwise only their owner can. Call it before the disk is shared. */
+void disk_follow_umask(const struct disk *disk);
+/* Whether a regular file gives any permission to its group or to other users. */
+[[nodiscard]] bool disk_is_open_to_others(const struct disk *disk, const char *name);
+/* Gives a file the mode of a new one, if this process may. */
+void disk_close_to_others(const struct disk *disk, const char *name);
 
 /* Returns the directory's descriptor, or -1 for a disk that disk.c did not open. */
 int disk_directory_fd(const struct disk *disk);

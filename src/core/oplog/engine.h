@@ -167,8 +167,9 @@ struct oplog {
     struct list segments; /* oldest first */
     uint64_t segments_count;
     atomic_uint_least64_t segment_bytes;
-    bool must_fit;   /* segment_bytes has changed: room beyond it is let go */
-    bool must_renew; /* a segment that is full is left, though nothing is to be written */
+    bool must_fit;     /* segment_bytes has changed: room beyond it is let go */
+    bool must_renew;   /* a segment that is full is left, though nothing is to be written */
+    uint64_t boundary; /* no segment continues past this position: oplog_end_segment() */
 
     atomic_uint_least64_t end;
     atomic_uint_least64_t end_max; /* see oplog_limit_end(); 0 means no limit */
@@ -205,8 +206,13 @@ static inline void segment_record_free(struct segment_record *record) {
     memory_free(record);
 }
 
+/* Whether the current segment must end at or before this position, however small it is. */
+static inline bool segment_meets_boundary(const struct oplog *oplog, uint64_t position) {
+    return oplog->file_first < oplog->boundary && oplog->boundary <= position;
+}
+
 static inline bool segment_is_full(const struct oplog *oplog, uint64_t position) {
-    return oplog->file == NULL ||
+    return oplog->file == NULL || segment_meets_boundary(oplog, position) ||
            position - oplog->file_first >=
                atomic_load_explicit(&oplog->segment_bytes, memory_order_relaxed);
 }

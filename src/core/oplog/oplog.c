@@ -723,6 +723,16 @@ void oplog_renew(struct oplog *oplog) {
     mutex_unlock(&oplog->mutex);
 }
 
+void oplog_end_segment(struct oplog *oplog) {
+    mutex_lock(&oplog->mutex);
+    oplog->boundary = atomic_load(&oplog->end);
+    if (oplog->file_first < oplog->boundary) {
+        direct_retire(oplog); /* The ring has copies of earlier frames. */
+    }
+    pthread_cond_signal(&oplog->writer_wake);
+    mutex_unlock(&oplog->mutex);
+}
+
 /* With the mutex: all frames before the position, and all turns up to it. */
 static bool is_durable(const struct oplog *oplog, uint64_t position) {
     ASSERT_HELD(&oplog->mutex);

@@ -237,6 +237,9 @@ void oplog_set_disk_full(struct oplog *oplog, bool is_full);
 /* If the current segment is full, the next one begins without waiting for what it will hold: so
  * oplog_trim() may let the full one go soon. Any thread, waits for nothing. */
 void oplog_renew(struct oplog *oplog);
+/* Begins a new segment at the log's end, even if nothing more is appended, and removes the tail. A
+ * trim at that position then leaves no earlier frame on disk. Any thread, waits for nothing. */
+void oplog_end_segment(struct oplog *oplog);
 
 /* Removes the segments that end at or before the position, never the current one, one whose
  * successor is not durable yet, nor one that begins at the position. Answers how many went; what

@@ -46,7 +46,8 @@ uint64_t retention_position(const struct retention *retention) {
     uint64_t limit =
         most(bytes_back(retention->end, retention->absent_bytes_max), time_back(retention));
     uint64_t absent = most(retention->absent, limit);
-    uint64_t backlog = bytes_back(retention->end, retention->backlog_bytes);
+    uint64_t backlog =
+        most(bytes_back(retention->end, retention->backlog_bytes), retention->backlog_min);
     return least(kept, least(absent, backlog));
 }
 

@@ -1,7 +1,7 @@
 /* Retention: up to where the log may be trimmed. A pure function of who needs what.
  *
  *   always kept   what a snapshot goes on from, what connected receivers need from connected_min
- *                 on, and the last backlog_bytes, for whoever comes
+ *                 on, and the last backlog_bytes from backlog_min on, for whoever comes
  *   kept for a    what replicas that were here and are away have not got yet, up to
  *   while         absent_bytes_max behind the end, and absent_ms_max back in time
  *   kept for the  what nodes of a cluster with two sites still need, up to sites.bytes_max behind
@@ -34,6 +34,7 @@ struct retention {
     uint64_t absent;    /* the same of those that are away */
     bool is_short;      /* of room: only what is always kept, without the backlog */
     uint64_t backlog_bytes;
+    uint64_t backlog_min;                 /* earlier WAL is too old for the backlog */
     uint64_t connected_min;               /* earlier WAL is not retained for `connected` */
     uint64_t absent_bytes_max;            /* UINT64_MAX: no limit */
     int64_t absent_ms_max;                /* RETENTION_NO_LIMIT: none */

@@ -106,9 +106,13 @@ static bool wants_room(const struct oplog *oplog) {
            !oplog->is_stopping;
 }
 
-/* Whether the current segment is to end although it is not full: see oplog_set_disk_full(). */
+/* Whether the current segment is to end although it is not full: see oplog_end_segment() and
+ * oplog_set_disk_full(). */
 static bool ends_early(const struct oplog *oplog) {
     const uint64_t written = atomic_load_explicit(&oplog->written, memory_order_relaxed);
+    if (segment_meets_boundary(oplog, written)) {
+        return true;
+    }
     return oplog->is_disk_full &&
            oplog->file_room < atomic_load_explicit(&oplog->segment_bytes, memory_order_relaxed) &&
            (oplog->file_room != 0 || written - oplog->file_first >= OPLOG_UNALLOCATED_BYTES_MAX);
@@ -572,6 +576,7 @@ static bool may_write(const struct oplog *oplog) {
 static uint64_t position_max(const struct oplog *oplog) {
     uint64_t full =
         oplog->file_first + atomic_load_explicit(&oplog->segment_bytes, memory_order_relaxed);
+    full = segment_meets_boundary(oplog, full) ? oplog->boundary : full;
     const struct history_origin *origin = first_turn(oplog);
     return origin != NULL && origin->begin < full ? origin->begin : full;
 }

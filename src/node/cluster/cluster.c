@@ -1,7 +1,6 @@
 #include "node/cluster/cluster.h"
 
 #include "base/io/clock.h"
-#include "base/io/disk_guard.h"
 #include "base/io/mutex_ranks.h"
 #include "base/io/thread.h"
 #include "base/logger.h"
@@ -698,7 +697,6 @@ int cluster_open(struct server *server) {
         log_warning("Cannot open the directory %s: %s", name.text, strerror(-status));
         goto fail_after_new;
     }
-    disk_set_private(&seat->disk); /* The Raft state includes password hashes. */
     seat->loop = loop_new();
     inbox_init(&seat->inbox, seat->loop, seat);
     if (seat->loop == NULL) {

@@ -243,7 +243,8 @@ struct assignment {
     struct config_entry *entry;
     struct span name; /* as the client wrote it */
     struct span text;
-    void *other; /* the new value, and once exchanged, the old one */
+    void *other;     /* the new value, and once exchanged, the old one */
+    bool lacks_unit; /* as the user typed it: option_lacks_unit() */
     bool changes;
 };
 
@@ -289,6 +290,15 @@ static bool assignment_read(struct assignment *assignment, struct buffer *reason
     }
     if ((row->flags & OPTION_UNSUPPORTED) != 0 && !option_is_default(row, assignment->other)) {
         buffer_append_string(reason, "Tarn supports only the default value of this option");
+        return false;
+    }
+    if (assignment->lacks_unit &&
+        *(const int64_t *)assignment->other < *(const int64_t *)assignment->entry->place) {
+        const long long number = *(const int64_t *)assignment->other;
+        buffer_format(reason,
+                      "a shorter period deletes history, so it needs a unit. Write %llds for "
+                      "seconds, %lldm for minutes, %lldh for hours or %lldd for days",
+                      number, number, number, number);
         return false;
     }
     return true;
@@ -506,6 +516,9 @@ static bool set_or_try(struct config *config, const struct span *pairs, size_t c
             buffer_append_byte(error, '\'');
             goto out;
         }
+        /* The cluster stores an override in seconds, after config_try() has seen its unit. */
+        assignments[i].lacks_unit = (supersedes_edits || trial->check != NULL) &&
+                                    option_lacks_unit(assignments[i].entry->row, pairs[2 * i + 1]);
         const char *refusal = set_refusal(config, assignments, i, trial->is_local);
         if (refusal != NULL) {
             set_failed(pairs[2 * i], span_of_string(refusal), error);
@@ -617,6 +630,7 @@ static size_t news_find(const struct config *config, const struct config *fresh,
             news[count].entry = entry;
             news[count].name = span_of_string(entry->row->name);
             news[count].text = text;
+            news[count].lacks_unit = fresh->entries[i].lacks_unit;
             count++;
         }
     }

@@ -46,8 +46,9 @@ struct config_entry {
     bool noted;       /* that it has no meaning here */
     /* The value by files and command line, when they were last read: CONFIG SET leaves it alone. */
     struct buffer source_text;
-    bool is_set;   /* at run time, when the file was written last: included files do not count */
-    bool is_given; /* a file or the command line has set it */
+    bool is_set;     /* at run time, when the file was written last: included files do not count */
+    bool lacks_unit; /* there: option_lacks_unit() */
+    bool is_given;   /* a file or the command line has set it */
     bool is_overridden;    /* by the cluster: config_overrides.h */
     uint64_t lines_digest; /* of the lines that were loaded for it, without the command line */
     struct option_edit edit;

@@ -1,6 +1,7 @@
 #include "node/config/config_overrides.h"
 
 #include "base/memory.h"
+#include "base/numbers.h"
 #include "node/config/config_entries.h"
 
 const struct option *config_row(const struct config *config, struct span name) {
@@ -31,6 +32,25 @@ struct span config_own_value(const struct config *config, const struct option *r
 
 void config_mark_overridden(struct config *config, const struct option *row, bool is_overridden) {
     config_find(config, span_of_string(row->name))->is_overridden = is_overridden;
+}
+
+bool config_keep_for_lack_of_unit(struct config *config, const char *name, int64_t previous) {
+    struct config_entry *entry = config_find(config, span_of_string(name));
+    if (!entry->lacks_unit || entry->is_overridden || *(const int64_t *)entry->place >= previous) {
+        return false;
+    }
+    char number[NUMBER_TEXT_BYTES_MAX];
+    const struct span pair[] = {span_of_string(name),
+                                span_of(number, number_format(number, previous))};
+    struct buffer ignored = BUFFER_EMPTY;
+    const bool is_kept = config_set_by_override(config, pair, 1, &ignored);
+    buffer_free(&ignored);
+    if (is_kept) {
+        /* A reload then sees a new value, even if only the unit s was added. */
+        buffer_clear(&entry->source_text);
+        buffer_append_span(&entry->source_text, pair[1]);
+    }
+    return is_kept;
 }
 
 void config_complete_value(const struct config *config, const struct option *row,

@@ -23,6 +23,10 @@ void config_mark_overridden(struct config *config, const struct option *row, boo
  * options stay pending. */
 bool config_set_by_override(struct config *config, const struct span *pairs, size_t count,
                             struct buffer *error);
+/* At startup: gives an OPTION_RETENTION its previous value, if the file or the command line lowers
+ * it without a unit, and no override hides that. Returns whether it has done so. */
+[[nodiscard]] bool config_keep_for_lack_of_unit(struct config *config, const char *name,
+                                                int64_t previous);
 /* Appends the complete value that results from setting the valid TEXT, which may name only a part
  * of it. The other parts come from BASE, or from the current value if BASE is NULL. */
 void config_complete_value(const struct config *config, const struct option *row,

@@ -96,6 +96,7 @@ static bool entry_add(struct config_entry *entry, const struct span *arguments, 
 static bool entry_take(struct config_entry *entry, const struct span *arguments, size_t count,
                        struct buffer *reason) {
     bool clears = count == 1 && arguments[0].length == 0;
+    entry->lacks_unit = count == 1 && option_lacks_unit(entry->row, arguments[0]);
     bool adds = (entry->row->flags & OPTION_ADDITIVE) != 0 && entry->seen && !clears;
     return adds ? entry_add(entry, arguments, count, reason)
                 : option_parse(entry->row, entry->place, arguments, count, reason);

@@ -934,19 +934,20 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, log_size_max),
         .min = 0,
         .max = INT64_MAX,
+        .settle = option_settle_disk_limit,
         .default_text = "50%",
         .help = "Maximum disk space for the append-only log and the undo, log.old and divergence "
                 "directories, in bytes or as a percentage of the file system that contains dir. At "
                 "50% of the limit, Tarn shortens point-in-time recovery retention and then takes a "
                 "snapshot to trim the log. At 75%, it deletes log segments kept for disconnected "
                 "replicas, log.old and the oldest divergence files. At 87.5%, it rejects writes "
-                "other than deletions until space is freed. 0 means no limit. Other values below "
+                "other than deletions until space is freed. 0 means no limit. Values from 16kb to "
                 "1mb are treated as 1mb.",
     },
     {
         .name = "undo-window",
         .type = OPTION_CUSTOM,
-        .flags = OPTION_SHARED | OPTION_CRITICAL(5),
+        .flags = OPTION_SHARED | OPTION_RETENTION | OPTION_CRITICAL(5),
         .custom = &duration,
         .offset = offsetof(struct server_options, undo_window_s),
         .max = INT32_MAX,
@@ -954,8 +955,9 @@ static const struct option rows[] = {
         .help =
             "Retention period for point-in-time recovery (undo). The server keeps the snapshots "
             "and append-only log needed to restore any point in this period. Requires appendonly "
-            "yes. With 0, no files are kept solely for this purpose. CONFIG GET shows the value in "
-            "seconds.",
+            "yes. With 0, no files are kept solely for this purpose. Deleted values leave the disk "
+            "soon after this period. A number below 600 needs a unit in order to shorten the "
+            "period. CONFIG GET shows the value in seconds.",
     },
     {
         .name = "undo-window-size",
@@ -964,6 +966,7 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, undo_window_size),
         .min = 0,
         .max = INT64_MAX,
+        .settle = option_settle_disk_limit,
         .default_text = "10%",
         .help = "Maximum disk space for files kept only for point-in-time recovery or for "
                 "rewinding after a site promotion, in bytes or as "

@@ -107,6 +107,7 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, divergence_size_max),
         .min = 0,
         .max = INT64_MAX,
+        .settle = option_settle_disk_limit,
         .default_text = "1gb",
         .help = "Maximum total size of divergence files, which preserve writes that this node had "
                 "but its new primary never received. The oldest files are deleted when the limit "

@@ -8,6 +8,7 @@
 #include "node/config/data_folder.h"
 #include "node/server/cold_budget.h"
 #include "node/server/server.h"
+#include "node/snapshot/erasure.h"
 #include "node/worker/cold/cold_status.h"
 #include "node/worker/cold/cold_threads.h"
 #include "node/worker/cold/compressing.h"
@@ -283,6 +284,13 @@ static void tell_status(struct server *server, int64_t now_us) {
 }
 
 void cold_setup_cron(struct server *server, int64_t now_us) {
+    struct cold_space *space = node_cold(&server->node);
+    if (space != NULL) {
+        const struct erasure_facts facts = {.window_ms = server->options->server.undo_window_s *
+                                                         MS_PER_SECOND,
+                                            .data_bytes = cold_figure(&space->figures.live_bytes)};
+        atomic_store(&space->dead_ms_max, erasure_rewrite_delay_ms(&facts));
+    }
     if (server->options->store.cold_size_max != 0) {
         advise(server, node_cold(&server->node));
         tell_status(server, now_us);

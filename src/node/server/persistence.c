@@ -13,6 +13,7 @@
 #include "core/oplog/recovery.h"
 #include "core/oplog/segments.h"
 #include "node/cluster/cluster_claims.h"
+#include "node/config/config_overrides.h"
 #include "node/config/config_persistence.h"
 #include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
@@ -22,8 +23,10 @@
 #include "node/server/start_step.h"
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/log_place.h"
+#include "node/snapshot/private_files.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/sync_marker.h"
+#include "node/snapshot/window_status.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/slots/loading.h"
 #include "node/worker/slots/memory_warning.h"
@@ -68,8 +71,10 @@ struct persistence {
     unsigned char node_id[OPLOG_NODE_ID_BYTES]; /* zeros: none was recovered */
     bool is_partial; /* the log could not be read: others are to have what it held */
     uint64_t snapshot_bytes;
-    bool is_found;       /* a snapshot or a log */
-    bool is_implied_off; /* the WAL is off only because of save "" */
+    char snapshot_name[DISK_NAME_BYTES_MAX];
+    int64_t previous_window_s; /* window_status.h */
+    bool is_found;             /* a snapshot or a log */
+    bool is_implied_off;       /* the WAL is off only because of save "" */
     struct redis_data redis;
 };
 
@@ -92,7 +97,7 @@ static int settle_snapshot(const struct persistence *persistence) {
 }
 
 static int find_snapshot(const struct server *server, struct persistence *persistence) {
-    char name[DISK_NAME_BYTES_MAX];
+    char *name = persistence->snapshot_name;
     saving_file_name(server->options->server.dbfilename, name);
     if (file_is_absent(name)) {
         return 0;
@@ -787,10 +792,41 @@ static int begin_saving(struct server *server) {
     return log == START_LOG_BEHIND_IMPORT ? save_base(saving) : 0;
 }
 
+/* Keeps the previous undo window if the configuration shortens it with a number that lacks its
+ * unit. Refusing to start would turn that slip into an outage. Under a stop. */
+static void keep_undo_window(void *context) {
+    struct server *server = context;
+    const int64_t given_s = server->options->server.undo_window_s;
+    const int64_t previous_s = server->persistence->previous_window_s;
+    if (config_keep_for_lack_of_unit(server->config, "undo-window", previous_s)) {
+        log_warning("Ignoring undo-window %lld: the value has no unit, and would delete "
+                    "point-in-time recovery history. The window remains %lld seconds. Write %llds "
+                    "for seconds, %lldm for minutes, %lldh for hours or %lldd for days.",
+                    (long long)given_s, (long long)previous_s, (long long)given_s,
+                    (long long)given_s, (long long)given_s, (long long)given_s);
+    }
+}
+
+/* Protects the files that were loaded against other users, and against a mistyped option. */
+static void protect_files(struct server *server) {
+    struct persistence *persistence = server->persistence;
+    if (persistence->snapshot != NULL) {
+        private_files_close_snapshot(&persistence->folder, persistence->snapshot_name);
+    }
+    if (directory_claim_may_clean(&persistence->claim, &persistence->folder)) {
+        private_files_close_all(&persistence->folder);
+    }
+    if (persistence->redis.has_wal) {
+        persistence->previous_window_s = window_status_read(&persistence->folder);
+        stop_visit(&server->node, keep_undo_window, server);
+    }
+}
+
 int persistence_start(struct server *server) {
     struct persistence *persistence = server->persistence;
     int code = persistence->code != 0 ? persistence->code : end_loading(server);
     if (code == 0) {
+        protect_files(server);
         code = begin_saving(server);
     }
     if (code != 0) {

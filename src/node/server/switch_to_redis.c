@@ -434,6 +434,7 @@ int switch_to_redis(const struct config *config, const struct options *options,
         code = EX_IOERR;
     }
     if (code == 0) {
+        disk_follow_umask(&conversion.home); /* Redis may run as another user. */
         directory_claim_init(&conversion.claim, options);
         code = convert(&conversion);
         if (conversion.has_log) {

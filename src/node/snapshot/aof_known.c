@@ -21,7 +21,7 @@
 #define MANIFEST_BYTES_MAX ((size_t)1024 * 1024)
 #define MEMORY_LABEL OWN_FILE_MAGIC " aof "
 #define MEMORY_BYTES_MAX (PATH_MAX + 64)
-#define MEMORY_MODE 0644
+#define MEMORY_MODE 0600
 
 /* ---- the AOF ---- */
 

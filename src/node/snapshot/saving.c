@@ -15,6 +15,7 @@
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/saving_rules.h"
 #include "node/snapshot/sync_marker.h"
+#include "node/snapshot/window_status.h"
 #include "node/worker/cold/cold_status.h"
 
 #include <errno.h>
@@ -54,6 +55,15 @@ uint64_t saving_changes(const struct node *node) {
     uint64_t changes = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         changes += node->workers[i]->executor.changes;
+    }
+    return changes;
+}
+
+uint64_t saving_changes_seen(const struct node *node) {
+    uint64_t changes = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        changes += atomic_load_explicit(&node->workers[i]->housekeeping.changes_seen,
+                                        memory_order_relaxed);
     }
     return changes;
 }
@@ -310,6 +320,7 @@ static void trim_log(struct saving *saving, enum saving_job job) {
     saving_log_trim(saving);
     if (job == SAVING_JOBS) {
         saving_disk_fit(saving);
+        saving_erasure_look(saving);
         if (saving->rescue.file_count > 0) {
             saving_rescue_list(saving);
         }
@@ -484,6 +495,9 @@ static void thread_main(void *context) {
         if (action.kind == SAVING_TAKE_SNAPSHOT && outcome.is_done && outcome.is_for_start) {
             saving->cold_changes_base = cold_changes_before;
         }
+        if (outcome.is_done) {
+            saving_erasure_follow(saving, &action);
+        }
         if (action.kind != SAVING_TELL) {
             saving_step_done(&saving->step, &action, &outcome);
         }
@@ -496,6 +510,7 @@ void saving_rdb_done(struct saving *saving, bool is_done) {
     if (is_done) {
         saving->last_saved_s = clock_wall_ms() / 1000;
         saving->changes_base = saving->rdb.changes_at_begin;
+        saving_erasure_follow_rdb(saving);
         tell_of_success();
     }
     saving_step_rdb_done(&saving->step, is_done, clock_boot_ms());
@@ -688,11 +703,7 @@ static void advise_rules(struct saving *saving, const struct saving_figures *fig
 void saving_cron(struct saving *saving) {
     saving_clock_cron(saving);
     struct node *node = &saving->server->node;
-    uint64_t changes = 0;
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        changes += atomic_load_explicit(&node->workers[i]->housekeeping.changes_seen,
-                                        memory_order_relaxed);
-    }
+    const uint64_t changes = saving_changes_seen(node);
     int64_t now_ms = clock_boot_ms();
     mutex_lock(&saving->mutex);
     saving_disk_cron(saving, now_ms);
@@ -701,6 +712,8 @@ void saving_cron(struct saving *saving) {
     enum saving_job job = saving_rules_ask(&saving->step, saving_options(saving), &figures);
     if (job == SAVING_SNAPSHOT) {
         advise_rules(saving, &figures);
+    } else if (job == SAVING_JOBS) {
+        job = saving_erasure_cron(saving, now_ms);
     }
     node_set_flag(node, NODE_REFUSES_WRITES,
                   node_has_flag(node, NODE_LACKS_BASE) ||
@@ -797,7 +810,9 @@ struct saving *saving_new(const struct saving_plan *plan) {
         saving_rescue_list(saving);
     }
     saving->undo.began_ms = plan->server->started_ms;
+    saving->undo.recorded_window_s = window_status_read(&saving->home);
     saving_undo_follow(saving);
+    saving_erasure_load(saving);
     if (saving->log_kind == SAVING_LOG_KEPT) {
         saving_absent_recall(saving);
     }
@@ -827,6 +842,7 @@ int saving_free(struct saving *saving) {
     buffer_free(&saving->sizes);
     memory_free(saving->rescue.dir);
     buffer_free(&saving->rescue.names);
+    buffer_free(&saving->erasure.kept_names);
     bases_free(&saving->undo.bases);
     memory_free(saving->rdb.dir);
     memory_free(saving->dir);

@@ -288,6 +288,7 @@ void saving_log_trim(struct saving *saving) {
         /* Whoever comes reads what is written, and begins there. */
         .end = oplog_written_position(saving->log),
         .snapshot = saving->step.kept_from,
+        .backlog_min = saving_undo_passed(saving),
     };
     struct oplog_segment *segments = retention_fill(&retention, saving, saving->log);
     retention.is_short = saving_disk_is_short(saving);

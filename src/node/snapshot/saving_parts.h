@@ -20,6 +20,7 @@
 #include "node/snapshot/saving.h"
 #include "node/snapshot/saving_backup.h"
 #include "node/snapshot/saving_clock.h"
+#include "node/snapshot/saving_erasure.h"
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/pacer.h"
 
@@ -82,6 +83,7 @@ struct saving_undo {
     int64_t read_ms; /* when these were listed */
     struct former_logs former;
     int64_t former_ms; /* boot clock: when the newest former log was made or first seen, or 0 */
+    int64_t recorded_window_s; /* in the file of window_status.h, or -1 */
     int64_t told_short_ms;
     bool has_told_short;
     bool has_told_read;
@@ -159,6 +161,7 @@ struct saving {
     struct saving_disk disk;
     struct saving_backup backup;
     struct saving_clock clock;
+    struct saving_erasure erasure;
     struct saving_change *change; /* of the log, to be carried out; or NULL */
 
     atomic_bool has_sync_marker; /* see saving_note_sync_marker() */
@@ -221,6 +224,8 @@ static inline bool saving_uses_start_dir(enum saving_job job) {
 
 /* Effects so far, over all workers. Under a stop. */
 uint64_t saving_changes(const struct node *node);
+/* The same as the workers last published it. Any thread. */
+uint64_t saving_changes_seen(const struct node *node);
 
 /* With the mutex: whether it is too early for another snapshot by itself. The next one may fail as
  * the last one did; where that lacked room, it is tried as soon as there is less data. */
@@ -324,6 +329,8 @@ void saving_undo_follow(struct saving *saving);
 void saving_undo_keep(struct saving *saving);
 /* Keeps the closed log and its snapshots as a former log, because the node leaves their shard. */
 void saving_undo_keep_former(struct saving *saving);
+/* Returns the end of the newest snapshot that the window has passed, or 0. */
+uint64_t saving_undo_passed(struct saving *saving);
 /* Removes the snapshots and the log that neither the window nor others need. `needed`: others need
  * the log from there on. A kept log is open. */
 void saving_undo_trim(struct saving *saving, const struct retention *retention, uint64_t needed);

@@ -9,6 +9,7 @@
 #include "node/snapshot/saving_parts.h"
 
 #include "base/io/clock.h"
+#include "base/io/disk_guard.h"
 #include "base/io/files.h"
 #include "base/io/thread.h"
 #include "base/logger.h"
@@ -40,11 +41,18 @@ static bool convert(struct saving *saving, int *error, struct buffer *report) {
     const struct saving_rdb *rdb = &saving->rdb;
     char temporary[DISK_NAME_BYTES_MAX];
     saving_temporary_name(saving->server, SAVING_TEMPORARY_RDB, temporary);
+    struct disk target;
+    *error = disk_reopen(&target, &rdb->folder);
+    if (*error != 0) {
+        buffer_format(report, "cannot open the directory: %s", strerror(-*error));
+        return false;
+    }
+    disk_follow_umask(&target); /* Backup scripts of other users read this file, as with Redis. */
     struct pacer_account account = {.pacer = saving->server->node.pacer};
     const struct conversion_plan plan = {
         .source = &rdb->folder,
         .source_name = rdb->snapshot,
-        .target = &rdb->folder,
+        .target = &target,
         .target_name = temporary,
         .temporary_name = temporary,
         .paging_directory = rdb->dir,
@@ -65,7 +73,9 @@ static bool convert(struct saving *saving, int *error, struct buffer *report) {
     };
     uint64_t position;
     uint64_t keys;
-    if (conversion_to_rdb(&plan, &position, &keys, report) != IMPORT_DONE) {
+    const enum import_status status = conversion_to_rdb(&plan, &position, &keys, report);
+    disk_close(&target);
+    if (status != IMPORT_DONE) {
         return false;
     }
     *error = rdb_known_replace(&rdb->folder, temporary, rdb->name);

@@ -67,6 +67,7 @@ static void begin_image(void *context) {
     saving->is_direct =
         saving->job == SAVING_REWRITE && saving_options(saving)->log_direct != LOG_DIRECT_NO;
     saving->changes_at_begin = saving_changes(node);
+    saving_erasure_begin(saving);
     count_keys(saving);
     saving->cutting = cutting_begin(node, saving->server->options->store.maxmemory != 0);
 }

@@ -23,6 +23,7 @@
 #include "base/memory.h"
 #include "node/snapshot/undo_folder.h"
 #include "node/snapshot/undo_window.h"
+#include "node/snapshot/window_status.h"
 
 #include <errno.h>
 
@@ -316,6 +317,33 @@ static uint64_t fit_former(struct saving *saving, const struct undo_window *wind
     return former_logs_bytes(former);
 }
 
+uint64_t saving_undo_passed(struct saving *saving) {
+    const struct bases *bases = &saving->undo.bases;
+    mutex_lock(&saving->mutex);
+    const int64_t lifetime_ms = erasure_lifetime_ms(saving->undo.figures.window_s * 1000);
+    mutex_unlock(&saving->mutex);
+    const size_t old_count = bases->count - count_young(bases, lifetime_ms);
+    return old_count == 0 ? 0 : bases->list[old_count - 1].end;
+}
+
+/* Records a new window for the next startup, and announces that a shorter one deletes history. */
+static void record_window(struct saving *saving, int64_t window_s) {
+    const int64_t previous_s = saving->undo.recorded_window_s;
+    if (window_s == previous_s) {
+        return;
+    }
+    if (window_s < previous_s) {
+        log_warning("undo-window was lowered from %lld to %lld seconds. Older point-in-time "
+                    "recovery history will be deleted.",
+                    (long long)previous_s, (long long)window_s);
+    }
+    saving->undo.recorded_window_s = window_s;
+    const int error = window_status_write(&saving->home, window_s);
+    if (error != 0) {
+        log_verbose("Cannot record undo-window in the data directory: %s", strerror(-error));
+    }
+}
+
 void saving_undo_trim(struct saving *saving, const struct retention *retention, uint64_t needed) {
     struct saving_undo *undo = &saving->undo;
     struct undo_window window = {
@@ -327,6 +355,7 @@ void saving_undo_trim(struct saving *saving, const struct retention *retention, 
         .segments_count = retention->segments_count,
     };
     bool must_go = fit_begin(saving, &window);
+    record_window(saving, window.window_ms / 1000);
     if (clock_boot_ms() - undo->read_ms >= UNDO_READ_MS && list_bases(saving)) {
         clean(saving, &undo->bases);
     }

@@ -77,7 +77,39 @@ static struct cold_file_row *find_sparsest(const struct cold_store *cold, double
     return found;
 }
 
-/* Marks the files of a pass: at least one, and no file that is denser than the store. */
+/* Makes the files with dead records overdue, when the oldest such record has had its time. */
+static void age_dead_records(struct store *store) {
+    struct cold_store *cold = store->cold;
+    struct cold_compaction *compaction = &cold->compaction;
+    const int64_t dead_ms_max =
+        atomic_load_explicit(&cold->space->dead_ms_max, memory_order_relaxed);
+    if (dead_ms_max == 0 || cold->record_bytes == cold->live_bytes) {
+        compaction->dead_ms = 0;
+    } else if (compaction->dead_ms == 0) {
+        compaction->dead_ms = store->now_ms;
+    } else if (llabs(store->now_ms - compaction->dead_ms) >= dead_ms_max) {
+        compaction->dead_ms = 0;
+        compaction->has_overdue = true;
+        for (uint32_t i = 0; i < cold->rows_count; i++) {
+            struct cold_file_row *row = &cold->rows[i];
+            row->is_overdue = row->file != NULL && row->live_bytes < row->file->end;
+        }
+    }
+}
+
+/* Returns the next file for a pass, or NULL. Files that are overdue come first. */
+static struct cold_file_row *find_next(struct cold_store *cold, double density) {
+    for (uint32_t i = 0; cold->compaction.has_overdue && i < cold->rows_count; i++) {
+        if (cold->rows[i].is_overdue) {
+            return &cold->rows[i];
+        }
+    }
+    cold->compaction.has_overdue = false;
+    return find_sparsest(cold, density);
+}
+
+/* Marks the files of a pass: at least one, and no file that is denser than the store unless it is
+ * overdue. */
 static void pass_begin(struct cold_store *cold) {
     struct cold_compaction *compaction = &cold->compaction;
     const double density = (double)cold->live_bytes / (double)cold->record_bytes;
@@ -87,9 +119,10 @@ static void pass_begin(struct cold_store *cold) {
     compaction->has_moved = false;
     compaction->slot_min = SLOTS;
     compaction->slot_max = 0;
-    struct cold_file_row *row = find_sparsest(cold, 1);
+    struct cold_file_row *row = find_next(cold, 1);
     while (row != NULL && marked_bytes <= cold->live_bytes / PASS_PART) {
         row->is_compacted = true;
+        row->is_overdue = false;
         marked_bytes += row->live_bytes;
         if (row->slot_min < compaction->slot_min) {
             compaction->slot_min = row->slot_min;
@@ -97,7 +130,7 @@ static void pass_begin(struct cold_store *cold) {
         if (row->slot_max > compaction->slot_max) {
             compaction->slot_max = row->slot_max;
         }
-        row = find_sparsest(cold, density);
+        row = find_next(cold, density);
     }
     if (cold->has_open_file && cold->rows[cold->open_row].is_compacted) {
         cold_seal(cold);
@@ -242,13 +275,15 @@ static enum cold_compaction_state rewrite_step(struct store *store, bool warms) 
 static bool pass_is_due(const struct store *store, bool warms) {
     const struct cold_store *cold = store->cold;
     return cold->keys > 0 &&
-           (warms || (has_too_much_dead(cold) && atomic_load(&cold->space->write_error) == 0)) &&
+           (warms || ((cold->compaction.has_overdue || has_too_much_dead(cold)) &&
+                      atomic_load(&cold->space->write_error) == 0)) &&
            llabs(store->now_ms - cold->compaction.fruitless_ms) >= FRUITLESS_PAUSE_MS;
 }
 
 enum cold_compaction_state cold_compaction_step(struct store *store, bool has_memory) {
     struct cold_compaction *compaction = &store->cold->compaction;
     const bool warms = has_memory && is_over_share(store->cold->space);
+    age_dead_records(store);
     if (!compaction->is_running) {
         if (!pass_is_due(store, warms)) {
             return COLD_COMPACTION_RESTS;

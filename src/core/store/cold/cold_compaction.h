@@ -3,6 +3,9 @@
  *
  *   idle -> listing -> reading -> rewriting -> listing ... -> idle
  *
+ * A dead record may be a deleted value. So all files with dead records become overdue after
+ * cold_space.dead_ms_max, and passes take these files however dense they are.
+ *
  * A job of the space does the reading, so no step waits for the disk. While the live bytes exceed
  * their share, as after cold-size-max was lowered, a pass warms values if memory has room.
  *
@@ -24,6 +27,8 @@ struct cold_compaction {
     bool has_walked;      /* the batch is the last one of the pass */
     bool has_moved;       /* the pass has rewritten a value */
     int64_t fruitless_ms; /* when a pass last ended without a rewrite */
+    int64_t dead_ms;  /* since when there are dead records in files that are not overdue, or 0 */
+    bool has_overdue; /* a file may be overdue */
     struct cold_walk walk;
     uint16_t slot_min;
     uint16_t slot_max;

@@ -93,7 +93,9 @@ struct cold_space {
      * readers still hold. Any thread may set the limits. */
     atomic_uint_least64_t size_max;  /* cold-size-max; 0 at first */
     atomic_uint_least64_t disk_room; /* what the disk leaves for the files; UINT64_MAX at first */
-    atomic_int write_error;          /* errno of the last write, or 0 */
+    /* How long a dead record may stay in a file. 0, at first: until its space is needed. */
+    atomic_int_least64_t dead_ms_max;
+    atomic_int write_error; /* errno of the last write, or 0 */
     atomic_uint queued_buffers;
     struct cold_figures figures;
 

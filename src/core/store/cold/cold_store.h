@@ -15,6 +15,7 @@ struct cold_file_row {
     uint16_t slot_min; /* of the file's records */
     uint16_t slot_max;
     bool is_compacted; /* by the pass that is under way */
+    bool is_overdue;   /* it has dead records that are too old: cold_space.dead_ms_max */
 };
 
 struct cold_store {

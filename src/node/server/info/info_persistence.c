@@ -8,6 +8,7 @@
 #include "node/server/web/web.h"
 #include "node/snapshot/saving_backup.h"
 #include "node/snapshot/saving_clock.h"
+#include "node/snapshot/saving_erasure.h"
 #include "node/snapshot/saving_files.h"
 #include "node/snapshot/saving_rescue.h"
 #include "node/worker/slots/pacer.h"
@@ -193,6 +194,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
     append_losses(info, server);
     saving_backup_append_info(saving, info);
     saving_clock_append_info(saving, info);
+    saving_erasure_append_info(saving, info);
     if (server->seat != NULL) {
         info_signed(info, "tarn_disk_free_bytes", cluster_role_free_disk_bytes(server->seat));
         saving_rescue_append_info(atomic_load(&server->saving), info);

@@ -73,6 +73,7 @@ static void delete_entry(struct worker *worker, const struct departure *departur
     place.hash = store_hash(place.store, place.key);
     place_find(&place);
     ASSERT(place.cell != NULL && table_cell_element(*place.cell) == departure->entry);
+    atomic_fetch_add_explicit(&worker->removal.count, 1, memory_order_relaxed);
     if (departure->event == EVENT_EVICTED_ID) {
         shadow_cache_add(&place);
     }

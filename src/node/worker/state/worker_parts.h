@@ -206,6 +206,8 @@ struct worker_removal {
     alignas(CACHE_LINE_BYTES) bool evicts_on; /* the next tick must evict more */
     uint64_t memory_ceiling; /* while evictions continue, commands may use no more */
     struct loop_timer timer; /* for the next step of expiry */
+    atomic_uint_least64_t
+        count; /* of the deletions by this worker, which are no client's changes */
 };
 
 /* The worker's share in taking a snapshot. Owner: cutting. */

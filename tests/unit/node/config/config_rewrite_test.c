@@ -34,7 +34,7 @@ static const char *const special[][4] = {
     {"replicaof", "127.0.0.1 6379", "no one", "host 1"},
     {"oom-score-adj-values", "0 200 800", "1 2 3", "0 0 0"},
     {"requirepass", "secret", "b", ""},
-    {"undo-window", "90", "2d", "60m"},
+    {"undo-window", "90s", "2d", "60m"},
 };
 
 static const struct option *find_row(const char *name) {
