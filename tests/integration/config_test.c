@@ -221,7 +221,7 @@ static struct server start_with_file(const char *folder, const char *workers) {
     if (server.pid == 0) {
         prctl(PR_SET_PDEATHSIG, SIGKILL);
         execl(getenv("TARN_SERVER"), "tarn-server", path, "--port", port, "--dir", folder,
-              "--logfile", "/dev/null", workers, (char *)NULL);
+              "--logfile", "server.log", workers, (char *)NULL);
         _exit(127);
     }
     server_wait_ready(&server);
@@ -242,14 +242,14 @@ START_TEST(a_rewrite_keeps_what_was_set_for_the_next_start) {
     char text[4096];
     char path[128];
     unit_folder_make(folder);
-    file_write(folder, "conf", "# mine\nmaxmemory 1mb\n");
+    file_write(folder, "conf", "# mine\nmaxmemory 10mb\n");
     struct server server = start_with_file(folder, server_worker_options[_i]);
     redisContext *client = server_connect(&server);
-    EXPECT(client, "+OK", "CONFIG SET maxmemory 3mb hz 20");
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 30mb hz 20");
     EXPECT(client, "+OK", "CONFIG REWRITE");
     end_without_saving(&server, client);
     file_read(folder, "conf", text, sizeof(text));
-    ck_assert_ptr_nonnull(strstr(text, "# mine\nmaxmemory 3mb\n"));
+    ck_assert_ptr_nonnull(strstr(text, "# mine\nmaxmemory 30mb\n"));
     ck_assert_ptr_nonnull(strstr(text, "\nhz 20\n"));
     snprintf(path, sizeof(path), "%s/conf", folder);
     struct process_end end = process_run(path, "--check-config", NULL);
@@ -323,6 +323,27 @@ START_TEST(a_reload_follows_the_lines_of_users_and_requirepass) {
     expect_soon(client, "[requirepass ]", "CONFIG GET requirepass");
     EXPECT_PART(client, "-WRONGPASS", "AUTH default other");
     redisFree(ann);
+    end_without_saving(&server, client);
+    file_remove(folder, "conf");
+    server_remove_folder(folder);
+}
+END_TEST
+
+START_TEST(a_maxmemory_below_the_overhead_is_neither_reloaded_nor_written) {
+    char folder[UNIT_FOLDER_BYTES];
+    unit_folder_make(folder);
+    file_write(folder, "conf", "maxmemory 100mb\nmaxmemory-policy allkeys-lru\n");
+    struct server server = start_with_file(folder, server_worker_options[_i]);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET key value");
+    file_write(folder, "conf", "maxmemory 200\nmaxmemory-policy allkeys-lru\nhz 20\n");
+    ck_assert_int_eq(kill(server.pid, SIGHUP), 0);
+    server_expect_log(&server, "maxmemory is only 200 bytes");
+    EXPECT(client, "[hz 10]", "CONFIG GET hz");
+    EXPECT(client, "[maxmemory 104857600]", "CONFIG GET maxmemory");
+    EXPECT(client, "value", "GET key");
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 1");
+    EXPECT_PART(client, "could not start", "CONFIG REWRITE");
     end_without_saving(&server, client);
     file_remove(folder, "conf");
     server_remove_folder(folder);
@@ -475,6 +496,7 @@ int main(void) {
         workers_auto_starts_one_for_each_core,
         a_rewrite_keeps_the_users_for_the_next_start,
         a_reload_follows_the_lines_of_users_and_requirepass,
+        a_maxmemory_below_the_overhead_is_neither_reloaded_nor_written,
         a_server_that_was_promoted_stays_a_primary,
         a_check_refuses_what_a_start_refuses,
         the_configuration_that_results_is_printed,

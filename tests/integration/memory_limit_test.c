@@ -3,8 +3,11 @@
 #define _GNU_SOURCE /* nftw */
 #endif
 
+#include "tests/integration/process.h"
 #include "tests/integration/replicas.h"
 #include "tests/unit/mock_groups.h"
+
+#include <sysexits.h>
 
 #define MIB (1024LL * 1024)
 #define LIMIT MOCK_V2 "/pod/memory.max"
@@ -131,12 +134,57 @@ START_TEST(a_startup_or_full_sync_that_exceeds_maxmemory_is_logged) {
 }
 END_TEST
 
+START_TEST(a_maxmemory_below_the_overhead_is_refused_at_startup) {
+    struct container container = container_start(_i, nullptr);
+    set_mib(&container, LIMIT, 100);
+    static const char *const limits[] = {"100", "1mb", "1%"};
+    for (size_t i = 0; i < 2 * UNIT_COUNT(limits); i++) {
+        const struct process_end end = process_run(
+            "--port", "0", "--dir", container.root, "--control-group-root", container.root,
+            "--maxmemory", limits[i / 2], i % 2 == 0 ? "--check-config" : nullptr, nullptr);
+        process_expect(&end, EX_CONFIG, "no key would fit");
+    }
+    ck_assert(!file_exists(container.root, "log"));
+    container_stop(&container);
+}
+END_TEST
+
+/* The lowest limit that is accepted must be close to the memory use of an empty server. */
+START_TEST(the_estimate_of_the_overhead_fits_an_empty_server) {
+    if (server_is_sanitized()) {
+        unit_skip("only jemalloc counts the memory of a node without keys");
+        return;
+    }
+    const char *workers = _i == 0 ? "1" : "16";
+    for (int is_clustered = 0; is_clustered < 2; is_clustered++) {
+        const char *cluster = is_clustered ? "yes" : "no";
+        struct server server =
+            server_start("--workers", workers, "--cluster-enabled", cluster, nullptr);
+        redisContext *client = server_connect(&server);
+        const long long used =
+            info(client, "used_memory") - info(client, "mem_not_counted_for_evict");
+        for (int is_enough = 0; is_enough < 2; is_enough++) {
+            char limit[32];
+            snprintf(limit, sizeof(limit), "%lld", used * (is_enough ? 125 : 80) / 100);
+            const struct process_end end =
+                process_run("--check-config", "--dir", server.folder, "--workers", workers,
+                            "--cluster-enabled", cluster, "--maxmemory", limit, nullptr);
+            process_expect(&end, is_enough ? EX_OK : EX_CONFIG, is_enough ? "valid" : "would fit");
+        }
+        redisFree(client);
+        server_stop(&server);
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_percentage_follows_the_limit_and_then_the_machine,
         config_set_takes_a_percentage_or_bytes_all_or_nothing,
         the_log_warns_at_the_start_and_once_at_each_level,
         a_startup_or_full_sync_that_exceeds_maxmemory_is_logged,
+        a_maxmemory_below_the_overhead_is_refused_at_startup,
+        the_estimate_of_the_overhead_fits_an_empty_server,
     };
     return unit_run(server_suite("memory_limit", tests, UNIT_COUNT(tests)));
 }

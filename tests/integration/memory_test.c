@@ -495,8 +495,9 @@ START_TEST(a_full_node_without_slots_or_keys_refuses_functions) {
         unit_skip("only jemalloc counts the memory of a node without keys");
         return;
     }
-    struct server node = node_start("--maxmemory 1");
+    struct server node = node_start(NULL);
     redisContext *client = server_connect(&node);
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 1");
     redisReply *reply = redisCommand(client, "FUNCTION LOAD %s",
                                      "#!lua name=a\nredis.register_function('f', function() end)");
     ck_assert_msg(strncmp(reply->str, "OOM ", 4) == 0, "the reply is %s", reply->str);

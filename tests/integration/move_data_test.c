@@ -278,7 +278,8 @@ END_TEST
 
 START_TEST(move_fails_if_the_target_has_no_memory_and_the_source_keeps_its_keys) {
     struct server nodes[2];
-    start_cluster(nodes, (const char *[]){NULL, "--maxmemory 1"}, 2);
+    start_cluster(nodes, (const char *[]){NULL, NULL}, 2);
+    ask(&nodes[1], "+OK", "CONFIG SET maxmemory 1");
     const struct reply_text id = move_begin(&nodes[1], ONE_SLOT);
     const struct reply_text status = move_expect_end(&nodes[1], &id, "failed");
     ck_assert_msg(strstr(status.bytes, "The target cannot fit the slots within its maxmemory") !=

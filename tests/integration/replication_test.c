@@ -724,9 +724,10 @@ END_TEST
 
 START_TEST(expired_keys_are_hidden_by_a_replica_and_nothing_is_evicted) {
     struct server primary = start(server_worker_options[_i]);
-    struct server second = start("--maxmemory 1mb --maxmemory-policy allkeys-lru");
+    struct server second = start("--maxmemory-policy allkeys-lru");
     redisContext *client = server_connect(&primary);
     redisContext *replica = server_connect(&second);
+    EXPECT(replica, "+OK", "CONFIG SET maxmemory 1mb");
     EXPECT(client, "+OK", "DEBUG SET-ACTIVE-EXPIRE 0");
     EXPECT(client, "+OK", "DEBUG POPULATE 1000 key 3000");
     follow(replica, primary.port);

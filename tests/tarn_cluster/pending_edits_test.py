@@ -139,14 +139,14 @@ class Options(Single):
         node = self.server("maxmemory 75%")
 
         def check_config() -> str:
-            return subprocess.run([advice.TARN_SERVER, "--check-config", file_of(node)], capture_output=True, text=True,
-                                  check=True).stdout
+            return subprocess.run([advice.TARN_SERVER, "--check-config", file_of(node)], stdout=subprocess.PIPE,
+                                  stderr=subprocess.STDOUT, text=True, check=False).stdout
         edit(file_of(node), "maxmemory 75%", "maxmemory 75")
-        self.assertRegex(check_config(), "(?s)Warning: maxmemory is only 75 bytes.*is valid")
+        self.assertRegex(check_config(), "(?s)FATAL.*maxmemory is only 75 bytes")
         self.assertIn(f"Warning: the edited maxmemory on {node} is below 1 MiB", self.tool("check", "--node", node))
         for old, new in ("75", "70%"), ("70%", "100mb"), ("100mb", "0"):
             edit(file_of(node), f"maxmemory {old}\n", f"maxmemory {new}\n")
-            self.assertNotIn("Warning", check_config())
+            self.assertNotRegex(check_config(), "Warning|FATAL")
             self.assertEqual(pending(node), ["option maxmemory reload"])
 
     def test_an_invalid_line_is_reported_and_costs_no_edit(self) -> None:

@@ -54,7 +54,10 @@ static const struct option rows[] = {
         .help =
             "Memory limit of the server. When a write would exceed it, keys are evicted according "
             "to maxmemory-policy, or the write is rejected; 0 means no limit. A percentage, such "
-            "as 75%, is relative to the container's memory limit or the machine's memory.",
+            "as 75%, is relative to the container's memory limit or the machine's memory. "
+            "The server's own overhead is about 1.5 MiB, plus 256 KiB per worker and 5.5 MiB in "
+            "cluster mode. A lower limit is refused at startup, on reload, by CONFIG REWRITE and "
+            "by CONFIG OVERRIDE SET. CONFIG SET accepts it, as in Redis.",
     },
     {
         .name = "maxmemory-policy",

@@ -170,6 +170,18 @@ void config_on_change(struct config *config, const char *name, config_change fun
     entry->change_context = context;
 }
 
+void config_on_store(struct config *config, const char *name, config_change function,
+                     void *context) {
+    struct config_entry *entry = config_find(config, span_of_string(name));
+    ASSERT(entry != nullptr);
+    entry->store_check = function;
+    entry->store_context = context;
+}
+
+bool config_entry_may_be_stored(const struct config_entry *entry, struct buffer *error) {
+    return entry->store_check == nullptr || entry->store_check(entry->store_context, error);
+}
+
 void config_observe(struct config *config, config_observer observer, void *context) {
     for (size_t i = 0; i < config->count; i++) {
         config->entries[i].observer = observer;
@@ -368,14 +380,32 @@ static void assignment_report(const struct assignment *assignment) {
     buffer_free(&after);
 }
 
-/* Answers count, or the index of the assignment that failed: then nothing has changed. */
-static size_t assignments_run(struct assignment *assignments, size_t count, struct buffer *reason) {
+/* Parses the new values, and puts them into their fields. Returns count, or the index of an invalid
+ * value. The fields are unchanged in that case. */
+static size_t assignments_begin(struct assignment *assignments, size_t count, bool is_stored,
+                                struct buffer *reason) {
     for (size_t i = 0; i < count; i++) {
         if (!assignment_read(&assignments[i], reason)) {
             return i;
         }
     }
     assignments_exchange(assignments, count);
+    for (size_t i = 0; is_stored && i < count; i++) {
+        if (!config_entry_may_be_stored(assignments[i].entry, reason)) {
+            assignments_exchange_back(assignments, count);
+            return i;
+        }
+    }
+    return count;
+}
+
+/* Answers count, or the index of the assignment that failed: then nothing has changed. */
+static size_t assignments_run(struct assignment *assignments, size_t count, bool is_stored,
+                              struct buffer *reason) {
+    const size_t begun = assignments_begin(assignments, count, is_stored, reason);
+    if (begun != count) {
+        return begun;
+    }
     size_t applied = assignments_apply(assignments, count, reason);
     if (applied == count) {
         for (size_t i = 0; i < count; i++) {
@@ -461,12 +491,10 @@ static void log_meaningless(const struct assignment *assignments, size_t count) 
 /* Like assignments_run(), but calls only the trial's check, and then restores the old values. */
 static size_t assignments_try(struct assignment *assignments, size_t count,
                               const struct config_trial *trial, struct buffer *reason) {
-    for (size_t i = 0; i < count; i++) {
-        if (!assignment_read(&assignments[i], reason)) {
-            return i;
-        }
+    const size_t begun = assignments_begin(assignments, count, trial->is_stored, reason);
+    if (begun != count) {
+        return begun;
     }
-    assignments_exchange(assignments, count);
     const bool is_valid = trial->check(trial->context, reason);
     assignments_exchange_back(assignments, count);
     return is_valid ? count : 0;
@@ -525,7 +553,7 @@ static bool set_or_try(struct config *config, const struct span *pairs, size_t c
             goto out;
         }
     }
-    size_t failed = trial->check == NULL ? assignments_run(assignments, count, &reason)
+    size_t failed = trial->check == NULL ? assignments_run(assignments, count, false, &reason)
                                          : assignments_try(assignments, count, trial, &reason);
     done = failed == count;
     if (done) {
@@ -672,7 +700,7 @@ bool config_reload(struct config *config, struct buffer *notes, struct buffer *e
     struct assignment *news = memory_alloc_zeroed(config->count * sizeof(*news));
     size_t count = news_settle(news, news_find(config, fresh, news), &news_notes);
     struct buffer reason = BUFFER_EMPTY;
-    size_t failed = assignments_run(news, count, &reason);
+    size_t failed = assignments_run(news, count, true, &reason);
     if (failed == count) {
         buffer_append_span(notes, buffer_span(&news_notes));
         buffer_clear(&config->noted_lines);

@@ -86,6 +86,10 @@ void config_get(const struct config *config, const struct span *patterns, size_t
 typedef bool (*config_change)(void *context, struct buffer *error);
 void config_on_change(struct config *config, const char *name, config_change function,
                       void *context);
+/* Registers a check for values that outlast the process: those of a reload, CONFIG REWRITE and
+ * CONFIG OVERRIDE SET. The function sees the value in the options, and changes nothing. */
+void config_on_store(struct config *config, const char *name, config_change function,
+                     void *context);
 
 /* A change of an option at run time. Both values are empty if the option is sensitive. */
 struct option_report {
@@ -106,6 +110,7 @@ bool config_set(struct config *config, const struct span *pairs, size_t count, b
 
 struct config_trial {
     bool is_local;       /* as `local` above */
+    bool is_stored;      /* the checks of config_on_store() apply too */
     config_change check; /* sees the new values in the options, and puts nothing into effect */
     void *context;
 };

@@ -339,9 +339,28 @@ static bool has_secrets(const struct config *config) {
     return config->edits.requirepass.length != 0;
 }
 
+/* Checks that the server could start with the values that are to be written. */
+static bool values_check(const struct config *config, struct buffer *error) {
+    struct buffer reason = BUFFER_EMPTY;
+    bool is_valid = true;
+    for (size_t i = 0; is_valid && i < config->count; i++) {
+        const struct config_entry *entry = &config->entries[i];
+        is_valid = is_left_out(config, entry) || config_entry_may_be_stored(entry, &reason);
+    }
+    if (!is_valid) {
+        buffer_format(error, "ERR Rewriting config file: the server could not start with it: %.*s",
+                      (int)reason.length, reason.bytes);
+    }
+    buffer_free(&reason);
+    return is_valid;
+}
+
 bool config_rewrite(struct config *config, struct buffer *error) {
     if (config->file[0] == '\0') {
         buffer_append_string(error, "ERR The server is running without a config file");
+        return false;
+    }
+    if (!values_check(config, error)) {
         return false;
     }
     struct buffer old = BUFFER_EMPTY;

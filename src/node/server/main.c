@@ -8,6 +8,7 @@
 #include "base/logger.h"
 #include "core/commands/redis_version.h"
 #include "node/config/process.h"
+#include "node/server/memory_limit.h"
 #include "node/server/metrics/metric_documents.h"
 #include "node/server/server.h"
 #include "node/server/shutdown_watchdog.h"
@@ -166,6 +167,10 @@ int main(int argc, char **argv) {
         start_names_settle_wal(config, &options, &notes);
     }
     if (request == CONFIG_REQUEST_CHECK && !start_check(config, &options, &notes, &error)) {
+        request = CONFIG_REQUEST_FAIL;
+    }
+    if (request == CONFIG_REQUEST_RUN && !memory_limit_check(&options, &error)) {
+        buffer_append_byte(&error, '\n');
         request = CONFIG_REQUEST_FAIL;
     }
     int code = EX_OK;

@@ -6,6 +6,7 @@
 #include "base/memory.h"
 #include "base/paging.h"
 #include "base/protocol/info_fields.h"
+#include "node/server/server.h"
 #include "node/worker/state/worker.h"
 #include "node/worker/tick/worker_setup.h"
 
@@ -18,14 +19,25 @@
 #define NEAR_PERCENT 90
 #define WARNING_STEP_PERCENT ((uint64_t)5)
 
+/* An estimate of the memory that an empty server uses. It needs no running server, so that
+ * --check-config, startup and a reload agree. memory_limit_test compares it with a measurement. */
+static constexpr uint64_t OVERHEAD_BYTES = 1536 * 1024;
+static constexpr uint64_t OVERHEAD_BYTES_PER_WORKER = 256 * 1024;
+static constexpr uint64_t OVERHEAD_BYTES_PER_DATABASE = 16; /* in each worker */
+static constexpr uint64_t OVERHEAD_BYTES_OF_CLUSTER = 5632 * 1024;
+
 static uint64_t in_mib(uint64_t bytes) {
     return bytes >> 20;
+}
+
+static uint64_t machine_bytes(void) {
+    return (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
 /* Renews the figures. Returns true if the available memory has changed. A failed read keeps the old
  * figures: a lack of descriptors must not raise maxmemory to a part of the machine. */
 static bool measure(struct memory_limit *limit) {
-    const uint64_t machine = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    const uint64_t machine = machine_bytes();
     struct group_memory group;
     if (!control_group_memory(limit->server->options->server.control_group_root, &group) &&
         atomic_load(&limit->available_bytes) != 0) {
@@ -65,6 +77,38 @@ static uint64_t percent_of(const struct store_options *options) {
     return options->maxmemory_setting < 0 ? (uint64_t)-options->maxmemory_setting : 0;
 }
 
+/* Returns maxmemory in bytes, if this much memory is available. */
+static uint64_t bytes_of(const struct store_options *options, uint64_t available) {
+    const uint64_t percent = percent_of(options);
+    return percent == 0 ? (uint64_t)options->maxmemory_setting : available * percent / 100;
+}
+
+bool memory_limit_check(const struct options *options, struct buffer *error) {
+    const struct store_options *store = &options->store;
+    uint64_t available = machine_bytes();
+    struct group_memory group;
+    if (percent_of(store) != 0 &&
+        control_group_memory(options->server.control_group_root, &group) &&
+        group.limit_bytes != 0 && group.limit_bytes < available) {
+        available = group.limit_bytes;
+    }
+    const uint64_t bytes = bytes_of(store, available);
+    const uint32_t workers = server_worker_count(&options->server);
+    const uint64_t per_worker = OVERHEAD_BYTES_PER_WORKER +
+                                (uint64_t)options->server.databases * OVERHEAD_BYTES_PER_DATABASE;
+    const uint64_t overhead = OVERHEAD_BYTES + workers * per_worker +
+                              (options->cluster.enabled ? OVERHEAD_BYTES_OF_CLUSTER : 0);
+    if (store->maxmemory_setting == 0 || bytes >= overhead) {
+        return true;
+    }
+    buffer_format(error,
+                  "maxmemory is only %" PRIu64 " bytes, but the server itself needs %" PRIu64
+                  " KiB with %" PRIu32 " worker%s, so no key would fit. Raise the limit, and check "
+                  "its unit: write 100mb or 75%%, for example",
+                  bytes, overhead >> 10, workers, workers == 1 ? "" : "s");
+    return false;
+}
+
 /* Sets the limits of base/headroom.h. The kernel kills no process that can still swap. */
 static void set_headroom(const struct memory_limit *limit) {
     const char *root = limit->server->options->server.control_group_root;
@@ -79,8 +123,7 @@ void memory_limit_apply(struct memory_limit *limit) {
     struct store_options *options = &limit->server->options->store;
     const uint64_t percent = percent_of(options);
     const uint64_t available = atomic_load(&limit->available_bytes);
-    options->maxmemory =
-        percent == 0 ? options->maxmemory_setting : (int64_t)(available * percent / 100);
+    options->maxmemory = (int64_t)bytes_of(options, available);
     paging_set_maxmemory((uint64_t)options->maxmemory);
     if (percent != 0) {
         log_notice("maxmemory is %" PRIu64 " MiB: %" PRIu64 "%% of %" PRIu64 " MiB.",

@@ -6,6 +6,8 @@
  *     When either changes, maxmemory follows at the next stop. The main thread does not wait for
  *     that stop.
  *  3. The limits of base/headroom.h follow the limit and the free swap space.
+ *  4. A maxmemory below the memory use of an empty server is refused, except by CONFIG SET, which
+ *     the tests of Redis and its clients use to provoke OOM errors.
  *
  * Lifecycle: memory_limit_init() before the workers exist. There is nothing to free.
  */
@@ -25,6 +27,9 @@ struct memory_limit {
     atomic_bool is_visit_posted;
     uint64_t warned_percent; /* the main thread's: the level of the last warning, or 0 */
 };
+
+/* Checks that maxmemory leaves memory for data. Needs no server. False: `error` says why not. */
+[[nodiscard]] bool memory_limit_check(const struct options *options, struct buffer *error);
 
 /* Reads the limit, and calls memory_limit_apply(). */
 void memory_limit_init(struct memory_limit *limit, struct server *server);

@@ -310,6 +310,11 @@ static bool change_maxmemory(void *context, struct buffer *error) {
     return change_cold(context, error) && change_workers(context, error);
 }
 
+static bool check_maxmemory(void *context, struct buffer *error) {
+    const struct server *server = context;
+    return memory_limit_check(server->options, error);
+}
+
 static bool change_activedefrag(void *context, struct buffer *error) {
     (void)error;
     const struct server *server = context;
@@ -440,4 +445,5 @@ void option_changes_register(struct server *server) {
     for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
         config_on_change(server->config, changes[i].name, changes[i].function, server);
     }
+    config_on_store(server->config, "maxmemory", check_maxmemory, server);
 }

@@ -10,6 +10,7 @@
 #include "node/config/config_users.h"
 #include "node/config/data_folder.h"
 #include "node/server/cold_setup.h"
+#include "node/server/memory_limit.h"
 #include "node/server/redis_data.h"
 #include "node/server/start_names.h"
 
@@ -201,6 +202,9 @@ bool start_check(const struct config *config, const struct options *options, str
     char prefix[DISK_PREFIX_BYTES] = "";
     folders_check(config, options, prefix, error);
     paths_check(&options->server, disk_name_with(prefix, SAVING_LOG).text, notes, error);
+    if (!memory_limit_check(options, error)) {
+        buffer_append_byte(error, '\n');
+    }
     mistake_warn_of_tiny_limits(config, notes);
     cold_setup_check(options, prefix, notes, error);
     compression_notes_check(options, notes);

@@ -207,9 +207,14 @@ static void update_default_password(struct cluster_plan *plan, struct span passw
     }
 }
 
-void plan_config_set(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
-    const struct config_trial trial = {
-        .is_local = plan->is_local, .check = option_changes_check, .context = plan->server};
+/* Plans the overrides of CONFIG SET, which accepts what Redis accepts, or of CONFIG OVERRIDE
+ * SET. */
+static void plan_options(struct cluster_plan *plan, const struct span *args, uint32_t args_count,
+                         bool is_stored) {
+    const struct config_trial trial = {.is_local = plan->is_local,
+                                       .is_stored = is_stored,
+                                       .check = option_changes_check,
+                                       .context = plan->server};
     if (!config_try(plan->server->config, args + 2, (args_count - 2) / 2, &trial, plan->error)) {
         return;
     }
@@ -221,6 +226,10 @@ void plan_config_set(struct cluster_plan *plan, const struct span *args, uint32_
             update_default_password(plan, args[i + 1]);
         }
     }
+}
+
+void plan_config_set(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
+    plan_options(plan, args, args_count, false);
 }
 
 /* Returns the option's row if it can have an override. Otherwise refuses the plan. */
@@ -252,6 +261,6 @@ void plan_config_override(struct cluster_plan *plan, const struct span *args, ui
         }
     }
     if (sets && require_shared_config(plan)) {
-        plan_config_set(plan, args + 1, args_count - 1);
+        plan_options(plan, args + 1, args_count - 1, true);
     }
 }
