@@ -49,6 +49,7 @@ static struct {
     atomic_int timestamp;
     atomic_int utc_offset_seconds; /* as of the last line, since a signal handler cannot ask */
     atomic_bool hides_user_data;
+    atomic_bool copies_warnings;
 } logger = {
     .level = LOG_NOTICE,
     .descriptor = STDERR_FILENO,
@@ -242,10 +243,27 @@ void logger_deliver(const struct log_line *line) {
     }
 }
 
+void logger_copy_warnings(bool is_on) {
+    atomic_store(&logger.copies_warnings, is_on);
+}
+
+/* Writes the message without its header to standard error, unless that would block. */
+static void line_copy(const struct log_line *line) {
+    char bytes[LOGGER_LINE_BYTES_MAX + 1];
+    struct fixed_text text = {.bytes = bytes, .capacity = sizeof(bytes) - 1};
+    log_format_message(&text, LOG_FORMAT_LEGACY, span_of(line->message, line->length));
+    bytes[text.length] = '\n';
+    if (has_room(STDERR_FILENO, 0)) {
+        bytes_write(STDERR_FILENO, bytes, text.length + 1);
+    }
+}
+
 /* Formats the line, and passes it to the sink or writes it. Preserves errno. */
 void log_write(enum log_level level, const char *format, ...) {
     ASSERT(level < LOG_NOTHING);
-    if (level < logger_level()) {
+    const bool is_logged = level >= logger_level();
+    const bool is_copied = level == LOG_WARNING && atomic_load(&logger.copies_warnings);
+    if (!is_logged && !is_copied) {
         return;
     }
     int reason = errno;
@@ -255,9 +273,12 @@ void log_write(enum log_level level, const char *format, ...) {
     line_format(&line, level, format, arguments);
     va_end(arguments);
     const logger_sink sink = atomic_load(&logger.sink);
-    if (sink == NULL) {
+    if (is_copied) {
+        line_copy(&line);
+    }
+    if (is_logged && sink == NULL) {
         logger_deliver(&line);
-    } else if (!sink(&line)) {
+    } else if (is_logged && !sink(&line)) {
         atomic_fetch_add(&logger.lost, 1);
     }
     errno = reason;

@@ -22,6 +22,9 @@ void logger_set_sink(logger_sink sink);
 /* Writes the line, and then reports any lines that were dropped. May block. */
 void logger_deliver(const struct log_line *line);
 
+/* While on, each warning is also written to standard error, whatever the log level is. */
+void logger_copy_warnings(bool is_on);
+
 /* The remaining functions are async-signal-safe. */
 
 /* Returns the header for a line that is logged now. */

@@ -448,8 +448,10 @@ START_TEST(a_daemon_goes_on_without_its_parent) {
                                          option[2], "--dir", folder, "--daemonize", "yes", NULL);
     ck_assert_int_eq(end.code, EX_OK);
     struct server server = {.port = port};
-    redisContext *client = server_connect_soon(&server);
-    expect_soon(client, "+PONG", "PING"); /* It may still be loading. */
+    ck_assert_str_eq(end.output, "");
+    ck_assert(file_exists(folder, "pid"));
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+PONG", "PING");
     client_send(client, "SHUTDOWN NOSAVE");
     expect_closed(client);
     redisFree(client);
@@ -457,6 +459,29 @@ START_TEST(a_daemon_goes_on_without_its_parent) {
     server_expect_log(&server, "ready to exit"); /* The last line comes after the pid file goes. */
     ck_assert(!file_exists(folder, "pid"));
     server_remove_folder(folder);
+}
+END_TEST
+
+/* The second failure comes late, after the server has opened its port and written its pid file. */
+START_TEST(a_daemon_that_fails_to_start_returns_the_reason_and_its_exit_code) {
+    struct server server = server_start(server_worker_options[_i], nullptr);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET key value");
+    redisFree(client);
+    char port[16];
+    char folder[UNIT_FOLDER_BYTES];
+    snprintf(port, sizeof(port), "%d", server.port);
+    unit_folder_make(folder);
+    struct process_end end = process_run("--port", port, "--dir", folder, "--pidfile", "pid",
+                                         "--daemonize", "yes", "--loglevel", "nothing", nullptr);
+    process_expect(&end, EX_UNAVAILABLE, "Address already in use");
+    server_stop(&server);
+    file_write(folder, "dump.rdb", "REDIS0011 and no more");
+    end = process_run("--port", port, "--dir", folder, "--pidfile", "pid", "--daemonize", "yes",
+                      "--save", "", nullptr);
+    process_expect(&end, EX_SOFTWARE, "dump.rdb");
+    file_remove(folder, "dump.rdb");
+    ck_assert_int_eq(rmdir(folder), 0);
 }
 END_TEST
 
@@ -484,6 +509,7 @@ int main(void) {
         help_version_and_the_default_config_are_told,
         what_cannot_work_has_its_exit_code,
         a_daemon_goes_on_without_its_parent,
+        a_daemon_that_fails_to_start_returns_the_reason_and_its_exit_code,
     };
     Suite *suite = server_suite("server", tests, UNIT_COUNT(tests));
     TCase *tcase = tcase_create("processes");

@@ -555,7 +555,9 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, daemonize),
         .default_text = "no",
-        .help = "Runs the server in the background as a daemon.",
+        .help = "Runs the server in the background as a daemon. The command returns once the "
+                "server has loaded its data and is ready. If startup fails, the command prints the "
+                "reason to standard error, and exits with the server's exit code.",
     },
     {
         .name = "supervised",

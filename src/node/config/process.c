@@ -6,7 +6,6 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,28 +16,6 @@
 extern char **environ;
 
 #define DEFAULT_PID_FILE "/var/run/tarn.pid"
-
-int process_daemonize(void) {
-    pid_t child = fork();
-    if (child < 0) {
-        return errno;
-    }
-    if (child > 0) {
-        _exit(EXIT_SUCCESS);
-    }
-    setsid();
-    int null = open("/dev/null", O_RDWR);
-    if (null < 0) {
-        return errno;
-    }
-    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
-        dup2(null, fd);
-    }
-    if (null > STDERR_FILENO) {
-        close(null);
-    }
-    return 0;
-}
 
 /* The socket alone does not tell: what a service starts inherits it. systemd names the process that
  * it has started, before version 248 it is that one's parent. */

@@ -1,14 +1,10 @@
-/* What the server does to itself as a process: going to the background, its title in ps, its pid
- * file. Main thread, before other threads start.
+/* What the server does to itself as a process: its title in ps, its pid file. Main thread, before
+ * other threads start.
  */
 #ifndef TARN_CONFIG_PROCESS_H
 #define TARN_CONFIG_PROCESS_H
 
 #include "node/config/options.h"
-
-/* Goes on as a child in a session of its own, without terminal; the parent ends. 0 or an errno. Log
- * and signals are set up afterwards. */
-int process_daemonize(void);
 
 /* Whether a service manager started the process and watches it, as `supervised` says or the
  * environment. Also without `supervised`, if systemd waits to hear from this very process: then it

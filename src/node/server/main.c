@@ -7,6 +7,7 @@
 #include "base/io/stack_report.h"
 #include "base/logger.h"
 #include "core/commands/redis_version.h"
+#include "node/config/daemon.h"
 #include "node/config/process.h"
 #include "node/server/memory_limit.h"
 #include "node/server/metrics/metric_documents.h"
@@ -115,8 +116,11 @@ static int serve(struct config *config, struct options *options, struct buffer *
     if (options->server.daemonize && is_supervised) {
         buffer_append_string(
             notes, "daemonize has no effect, because the server runs under a service manager\n");
-    } else if (options->server.daemonize && process_daemonize() != 0) {
-        fprintf(stderr, "Can't daemonize: %s\n", strerror(errno));
+    }
+    const bool is_daemon = options->server.daemonize && !is_supervised;
+    const int error = is_daemon ? daemon_start() : 0;
+    if (error != 0) {
+        fprintf(stderr, "Can't daemonize: %s\n", strerror(error));
         return EX_OSERR;
     }
     if (options->server.disable_thp) {
@@ -138,6 +142,9 @@ static int serve(struct config *config, struct options *options, struct buffer *
     struct shutdown_watchdog *watchdog = shutdown_watchdog_new(server);
     server->watchdog = watchdog;
     int code = server_start(server);
+    if (code == EX_OK && is_daemon) {
+        daemon_ready();
+    }
     if (code == EX_OK) {
         server_wait(server);
         code = server_stop(server);
