@@ -210,8 +210,8 @@ static void promote_during_sync(const char *maxmemory, bool keeps_list) {
     follow(client, proxy.port);
     eventually_int(atomic_load(&proxy.left), <=, 0);
     proxy_stop(&proxy);
-    expect_info(client, "slave_priority", keeps_list ? 100 : 0);
-    EXPECT(client, "+OK", "REPLICAOF NO ONE");
+    expect_info(client, "slave_priority", 0);
+    EXPECT(client, "+OK", "REPLICAOF NO ONE FORCE");
     expect_soon(client, keeps_list ? ":256" : ":0", "LLEN a");
     if (!keeps_list) {
         server_expect_log(&replica, "Some slots may be empty");

@@ -1,11 +1,13 @@
 /* Links with a real redis-server, both ways, and the tools that read what a primary sends. */
 #include "tests/integration/collections.h"
 #include "tests/integration/injection.h"
+#include "tests/integration/process.h"
 #include "tests/integration/proxy.h"
 #include "tests/integration/redis.h"
 
 #include <fcntl.h>
 #include <sys/mman.h>
+#include <sysexits.h>
 
 #define DEBUG_ON "--enable-debug-command yes"
 
@@ -263,14 +265,20 @@ START_TEST(what_a_redis_server_sent_behind_a_copy_that_broke_off_comes_to_be_on_
 }
 END_TEST
 
-START_TEST(a_primary_warns_once_about_an_unfinished_sync) {
+START_TEST(a_server_with_an_unfinished_sync_starts_only_as_a_replica) {
     struct server server = server_start(server_worker_options[_i], "--save", NULL);
     server_kill(&server);
-    char path[128];
-    snprintf(path, sizeof(path), "%s/sync-in-progress", server.folder);
-    ck_assert_int_eq(close(creat(path, 0600)), 0);
-    server_restart(&server, server_worker_options[_i], "--save", NULL);
-    server_expect_log(&server, "its data may be incomplete");
+    /* The WAL ends before the loaded keys do, or the load had not finished. */
+    file_write(server.folder, "sync-in-progress", _i == 0 ? "TARN loaded 99999\n" : "");
+    char port[16];
+    snprintf(port, sizeof(port), "%d", server.port);
+    const struct process_end end = process_run("--port", port, "--dir", server.folder, nullptr);
+    process_expect(&end, EX_DATAERR, "its data may be incomplete");
+    server_launch_in_place(&server, server_worker_options[_i], "--replicaof 127.0.0.1 1", nullptr);
+    redisContext *client = server_connect_soon(&server);
+    eventually_part(client_ask(client, "REPLICAOF NO ONE").bytes, "incomplete data");
+    EXPECT(client, "+OK", "REPLICAOF NO ONE FORCE");
+    redisFree(client);
     eventually(!server_has(&server, "sync-in-progress"));
     server_stop(&server);
 }
@@ -330,6 +338,7 @@ static void load_in_part(const struct server *server, struct redis *primary, int
     say(client, "REPLICAOF 127.0.0.1 %d", port);
     eventually_int(faults->calls[INJECTION_READ].count, >=, 3);
     EXPECT_PART(client, "-LOADING", "DBSIZE");
+    EXPECT_PART(client, "incomplete data", "REPLICAOF NO ONE");
     redisFree(client);
 }
 
@@ -414,9 +423,15 @@ START_TEST(a_new_load_waits_for_the_removal_of_the_previous_marker) {
     redis_expect(&primary, "OK", "SET key old");
     expect_info_soon(client, "persistence", "aof_rewrite_in_progress:0");
     struct injection *faults = injection_of(&server);
-    snprintf(faults->path_part, sizeof(faults->path_part), "sync-in-progress");
-    faults->calls[INJECTION_LOOKUP].stall = true; /* Only the removal opens the existing file. */
+    snprintf(faults->path_part, sizeof(faults->path_part), ".snapshot");
+    faults->calls[INJECTION_DIRECTORY].stall = true;
     say(client, "REPLICAOF 127.0.0.1 %d", port);
+    expect_soon(client, "old", "GET key");
+    eventually_int(faults->calls[INJECTION_DIRECTORY].waiting, >=, 1);
+    /* After the load, only the removal opens the marker. */
+    snprintf(faults->path_part, sizeof(faults->path_part), "sync-in-progress");
+    faults->calls[INJECTION_LOOKUP].stall = true;
+    faults->calls[INJECTION_DIRECTORY].stall = false;
     eventually_int(faults->calls[INJECTION_LOOKUP].waiting, >=, 1);
 
     redis_expect(&primary, "OK", "DEBUG CHANGE-REPL-ID");
@@ -1336,7 +1351,7 @@ int main(void) {
         redis_server_is_followed_under_load_and_left_without_a_lost_write,
         what_a_redis_server_sent_is_in_the_log,
         what_a_redis_server_sent_behind_a_copy_that_broke_off_comes_to_be_on_disk,
-        a_primary_warns_once_about_an_unfinished_sync,
+        a_server_with_an_unfinished_sync_starts_only_as_a_replica,
         a_replica_that_stopped_during_a_full_sync_serves_nothing_until_the_next_one,
         a_replica_that_crashed_in_the_middle_of_a_load_serves_no_partial_data,
         a_replica_that_changes_primaries_in_the_middle_of_a_load_keeps_no_partial_data,

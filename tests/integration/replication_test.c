@@ -523,6 +523,60 @@ START_TEST(a_replica_whose_first_sync_broke_off_can_be_given_another_primary) {
 }
 END_TEST
 
+START_TEST(a_replica_refuses_a_promotion_until_its_sync_has_finished) {
+    struct server primary = start(server_worker_options[_i]);
+    struct server second = start(server_worker_options[1 - _i]);
+    redisContext *client = server_connect(&primary);
+    redisContext *replica = server_connect(&second);
+    EXPECT(client, "+OK", "DEBUG POPULATE 10000 key 300");
+    sync_in_part(replica, &primary);
+    expect_info(replica, "slave_priority", 0);
+    EXPECT_PART(replica, "incomplete data", "REPLICAOF NO ONE");
+    EXPECT_PART(replica, "wrong number of arguments", "REPLICAOF NO ONE NOW");
+    /* As Sentinel sends it. */
+    EXPECT(replica, "+OK", "MULTI");
+    EXPECT(replica, "+QUEUED", "SLAVEOF NO ONE");
+    EXPECT(replica, "+QUEUED", "CLIENT KILL TYPE pubsub");
+    EXPECT_PART(replica, "incomplete data", "EXEC");
+    EXPECT_PART(replica, "127.0.0.1", "CONFIG GET replicaof");
+    EXPECT_PART(replica, "-LOADING", "DBSIZE");
+    follow(replica, primary.port);
+    wait_for_link(replica, true);
+    expect_soon(replica, ":10000", "DBSIZE");
+    expect_info(replica, "slave_priority", 100);
+    EXPECT(replica, "+OK", "REPLICAOF NO ONE");
+    EXPECT(replica, ":10000", "DBSIZE");
+    redisFree(replica);
+    redisFree(client);
+    server_stop(&second);
+    server_stop(&primary);
+}
+END_TEST
+
+START_TEST(a_replica_that_crashed_during_its_sync_is_not_promoted_empty) {
+    struct server primary = start(server_worker_options[_i]);
+    struct server second = start(server_worker_options[1 - _i]);
+    redisContext *client = server_connect(&primary);
+    redisContext *replica = server_connect(&second);
+    EXPECT(client, "+OK", "DEBUG POPULATE 10000 key 300");
+    sync_in_part(replica, &primary);
+    for (int crashes = 0; crashes < 2; crashes++) {
+        redisFree(replica);
+        server_kill(&second);
+        server_launch_in_place(&second, debug, "--replicaof 127.0.0.1 1", nullptr);
+        replica = server_connect_soon(&second);
+        eventually_part(client_ask(replica, "REPLICAOF NO ONE").bytes, "incomplete data");
+    }
+    follow(replica, primary.port);
+    expect_soon(replica, ":10000", "DBSIZE");
+    eventually(!server_has(&second, "sync-in-progress"));
+    redisFree(replica);
+    redisFree(client);
+    server_stop(&second);
+    server_stop(&primary);
+}
+END_TEST
+
 /* Its log began anew with the copy, and no snapshot holds what is before it: one is taken, whatever
  * the node has become. */
 START_TEST(a_replica_that_is_promoted_before_its_copy_is_on_disk_brings_it_there) {
@@ -533,7 +587,7 @@ START_TEST(a_replica_that_is_promoted_before_its_copy_is_on_disk_brings_it_there
     EXPECT(client, "+OK", "DEBUG POPULATE 10000 key 300");
     sync_in_part(replica, &primary);
     EXPECT(replica, "-LOADING Redis is loading the dataset in memory", "GET key");
-    EXPECT(replica, "+OK", "REPLICAOF NO ONE");
+    EXPECT(replica, "+OK", "REPLICAOF NO ONE FORCE");
     EXPECT(replica, "+OK", "SET promoted 1");
     struct reply_text held = client_ask(replica, "DEBUG DIGEST");
     eventually_int(info(replica, "aof_rewrites"), !=, 0);
@@ -567,7 +621,7 @@ START_TEST(a_replica_in_the_middle_of_a_sync_counts_for_nothing_and_loses_nothin
     ck_assert_int_eq(info(replica, "slave_repl_offset"), 0);
     ck_assert_ptr_nonnull(strstr(client_ask(replica, "ROLE").bytes, "-1"));
     ck_assert_int_gt(info(replica, "tarn_syncs_of_all_slots"), 0);
-    EXPECT(replica, "+OK", "REPLICAOF NO ONE");
+    EXPECT(replica, "+OK", "REPLICAOF NO ONE FORCE");
     EXPECT(replica, ":10000", "DBSIZE");
     redisFree(replica);
     redisFree(client);
@@ -589,7 +643,7 @@ START_TEST(who_follows_a_replica_that_was_promoted_in_the_middle_of_a_sync_copie
     wait_for_link(whole, true);
     expect_same(client, whole);
     sync_in_part(replica, &primary);
-    EXPECT(replica, "+OK", "REPLICAOF NO ONE");
+    EXPECT(replica, "+OK", "REPLICAOF NO ONE FORCE");
     eventually_int(info(replica, "aof_rewrites"), !=, 0);
     redisFree(replica);
     server_kill(&second);
@@ -620,7 +674,7 @@ START_TEST(a_replica_promoted_during_a_sync_from_an_empty_primary_can_follow_aga
     follow(replica, proxy.port);
     eventually_int(atomic_load(&proxy.left), <=, 0);
     proxy_stop(&proxy);
-    EXPECT(replica, "+OK", "REPLICAOF NO ONE");
+    EXPECT(replica, "+OK", "REPLICAOF NO ONE FORCE");
     EXPECT(replica, "+OK", "SET own 1");
     follow(replica, primary.port);
     wait_for_link(replica, true);
@@ -894,6 +948,8 @@ int main(void) {
         a_primary_that_hangs_is_noticed_and_gone_on_with,
         a_link_that_is_cut_again_and_again_goes_on_where_it_was,
         a_replica_whose_first_sync_broke_off_can_be_given_another_primary,
+        a_replica_refuses_a_promotion_until_its_sync_has_finished,
+        a_replica_that_crashed_during_its_sync_is_not_promoted_empty,
         a_replica_that_is_promoted_before_its_copy_is_on_disk_brings_it_there,
         a_replica_in_the_middle_of_a_sync_counts_for_nothing_and_loses_nothing,
         who_follows_a_replica_that_was_promoted_in_the_middle_of_a_sync_copies_all,

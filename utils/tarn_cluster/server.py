@@ -44,9 +44,14 @@ class Server:
         """Makes it a replica."""
         self.link.ask("REPLICAOF", host, port)
 
-    def lead(self) -> None:
-        """Makes it a primary, and waits until it is one."""
-        self.link.ask("REPLICAOF", "NO", "ONE")
+    def lead(self, *, abandons_sync: bool = False) -> None:
+        """Makes it a primary, and waits until it is one. During a full sync, Tarn refuses that unless `abandons_sync` is set."""
+        try:
+            self.link.ask("REPLICAOF", "NO", "ONE")
+        except NodeError as error:
+            if not abandons_sync or "NO ONE FORCE" not in str(error):
+                raise
+            self.link.ask("REPLICAOF", "NO", "ONE", "FORCE")
         until = time.monotonic() + ROLE_SECONDS_MAX
         while self.info()["role"] != "master":
             if time.monotonic() > until:

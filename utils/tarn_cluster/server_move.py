@@ -151,7 +151,7 @@ class ServerMove:
 
     def _give_up(self) -> None:
         """Ends the target's replication and restores its login, after a failure that has not changed the source."""
-        self.target.lead()
+        self.target.lead(abandons_sync=True)
         self.target.restore_login()
 
     def _promote(self) -> None:

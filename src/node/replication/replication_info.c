@@ -85,9 +85,8 @@ static void append_link(struct buffer *info, const struct replica *replica, int6
         info_text(info, "master_link_error", replica->reason);
     }
     /* Sentinel never promotes a replica with priority 0. */
-    const struct applying *applying = node_state(&replica->server->node)->applying;
-    const bool lacks_keys = applying != NULL && applying_has_discarded(applying);
-    info_signed(info, "slave_priority", lacks_keys ? 0 : options->server.replica_priority);
+    const bool is_incomplete = node_has_flag(&replica->server->node, NODE_IS_INCOMPLETE);
+    info_signed(info, "slave_priority", is_incomplete ? 0 : options->server.replica_priority);
     info_bool(info, "slave_read_only", options->worker.replica_read_only);
     info_bool(info, "replica_announced", options->server.replica_announced);
     info_signed(info, "master_last_io_ms_ago", heard_ms);

@@ -308,6 +308,22 @@ static int check_redis_files(const struct server *server, struct persistence *pe
     return code;
 }
 
+/* Refuses to start as a primary with data that may end in the middle of a full sync. Call it
+ * after the WAL has been checked. */
+static int check_sync_marker(const struct server *server) {
+    const struct start_found found = found_of(server);
+    const struct disk_name marker = server_file_name(server, SYNC_MARKER_NAME);
+    if (start_role(&found) != START_AS_PRIMARY || file_is_absent(marker.text) ||
+        sync_marker_is_covered(&server->persistence->folder, server->persistence->end)) {
+        return 0;
+    }
+    log_warning("This server stopped during a full sync, so its data may be "
+                "incomplete. To sync again, start it with --replicaof HOST PORT. To serve the data "
+                "as it is, delete the file %s in %s.",
+                marker.text, server->options->server.dir);
+    return EX_DATAERR;
+}
+
 static int start_check(struct server *server) {
     struct persistence *persistence = server->persistence;
     persistence->to_check_bytes = bytes_to_check(persistence);
@@ -522,6 +538,7 @@ bool persistence_wait(struct server *server, int64_t timeout_ms) {
             return false;
         }
         join_check(persistence);
+        persistence->code = persistence->code != 0 ? persistence->code : check_sync_marker(server);
         if (persistence->code != 0) {
             return true;
         }
@@ -622,8 +639,22 @@ static void attach_log(void *context) {
     }
 }
 
-/* Gives the node its first role. After an interrupted sync, a replica stays incomplete. A primary
- * has no other source for its data, so it only warns. Under a stop. */
+/* Leaves a marker if a replica has put its WAL away and has no snapshot, as after a crash during a
+ * full sync from Tarn. Without it, the node would pass for a new one, and be promoted empty. */
+static void mark_lost_copy(struct server *server) {
+    const struct persistence *persistence = server->persistence;
+    if (persistence->is_partial && persistence->snapshot == nullptr &&
+        !server->options->cluster.enabled && server->options->server.appendonly) {
+        const int error = saving_create_sync_marker(atomic_load(&server->saving));
+        if (error != 0) {
+            log_warning("Cannot create the file %s: %s",
+                        server_file_name(server, SYNC_MARKER_NAME).text, strerror(-error));
+        }
+    }
+}
+
+/* Gives the node its first role. After an interrupted sync, a replica stays incomplete. Under a
+ * stop. */
 static void begin_role(void *context) {
     struct server *server = context;
     const struct option_list *replicaof = &server->options->server.replicaof;
@@ -635,10 +666,6 @@ static void begin_role(void *context) {
         saving_note_sync_marker(atomic_load(&server->saving));
     }
     if (role == START_AS_PRIMARY) {
-        if (has_marker) {
-            log_warning("This node stopped during or just after a full sync, so its data may be "
-                        "incomplete. To sync again, use REPLICAOF.");
-        }
         return;
     }
     if (role != START_AS_REPLICA) {
@@ -654,7 +681,7 @@ static void begin_role(void *context) {
     }
     if (has_marker) {
         log_warning("A sync from the primary was interrupted. This node serves no data until it "
-                    "has synced again or is promoted.");
+                    "has synced again.");
         node_set_flag(&server->node, NODE_IS_INCOMPLETE, true);
     }
     number_parse(span_of_string(replicaof->items[1]), &port);
@@ -832,6 +859,7 @@ int persistence_start(struct server *server) {
     if (code != 0) {
         return code;
     }
+    mark_lost_copy(server);
     stop_visit(&server->node, begin_role, server);
     if (server->seat != NULL) {
         cluster_claims_at_startup(server->seat);

@@ -549,6 +549,12 @@ int saving_create_sync_marker(struct saving *saving) {
     return error;
 }
 
+void saving_end_sync_marker(struct saving *saving, uint64_t end) {
+    mutex_lock(&saving->marker_mutex);
+    (void)sync_marker_set_end(&saving->home, end);
+    mutex_unlock(&saving->marker_mutex);
+}
+
 void saving_note_sync_marker(struct saving *saving) {
     atomic_store(&saving->has_sync_marker, true);
 }

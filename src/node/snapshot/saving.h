@@ -128,6 +128,9 @@ bool saving_is_turning_log_on(struct saving *saving);
  * snapshot removes the marker until saving_note_sync_marker() is called. Call saving_give_up()
  * before that, so that an earlier snapshot does not. Blocks; returns 0 or a negative errno. */
 int saving_create_sync_marker(struct saving *saving);
+/* Writes the WAL offset at which that load has ended to the marker. Blocks. After a failure, the
+ * marker still stands for incomplete data. */
+void saving_end_sync_marker(struct saving *saving, uint64_t end);
 /* Records that a node outside a cluster has a sync marker. A snapshot removes it as soon as the
  * data is complete. Any thread, does not wait. */
 void saving_note_sync_marker(struct saving *saving);

@@ -326,6 +326,9 @@ static bool mark_incomplete(struct redis_primary *redis, struct buffer *report) 
         return false;
     }
     redis->replica->copy.is_complete = false;
+    if (!node_has_flag(redis->node, NODE_IS_INCOMPLETE)) {
+        atomic_store(&redis->replica->is_untouched, true);
+    }
     node_set_flag(redis->node, NODE_IS_INCOMPLETE, true);
     return true;
 }
@@ -370,6 +373,7 @@ static void flush(struct redis_primary *redis) {
         catalog_emit_flush(&call, i);
     }
     redis->has_flushed = true;
+    atomic_store(&redis->replica->is_untouched, false);
 }
 
 static void load_piece(void *context) {
@@ -396,8 +400,15 @@ static bool fail_reading(struct redis_primary *redis, int64_t error) {
 /* Ends a full sync, and applies the commands that arrived with it. The link is reported as up
  * first, because clients can read the data while those commands are applied. */
 static bool loaded(struct redis_primary *redis) {
+    struct saving *saving = atomic_load(&redis->replicator->server->saving);
+    const struct node_state *state = node_state(redis->node);
+    const bool has_marker = saving != nullptr && state->log_gates && !redis->replica->is_import;
+    const uint64_t end = has_marker ? oplog_open_position(state->log) : 0;
     disk_wait_begin(redis);
     file_close(redis);
+    if (has_marker) {
+        saving_end_sync_marker(saving, end);
+    }
     if (!disk_wait_end(redis, &redis->reason)) {
         buffer_append_byte(&redis->reason, '\0');
         return false;

@@ -444,14 +444,31 @@ static void promote(struct replica *replica) {
     logger_set_role('M');
 }
 
-void replica_promote(struct replica *replica, bool has_others) {
-    replica_lock_for_change(replica);
+/* Promotes a replica, and releases the mutex. */
+static void promote_and_unlock(struct replica *replica, bool has_others) {
     replica->has_others = has_others;
     if (replica->state != REPLICA_OFF) {
         promote(replica);
     }
     mutex_unlock(&replica->mutex);
     applied_further(replica->server);
+}
+
+void replica_promote(struct replica *replica, bool has_others) {
+    replica_lock_for_change(replica);
+    promote_and_unlock(replica, has_others);
+}
+
+bool replica_promote_if_complete(struct replica *replica) {
+    replica_lock_for_change(replica);
+    /* The link sets this flag with the mutex, so no sync can begin before the promotion. */
+    if (node_has_flag(&replica->server->node, NODE_IS_INCOMPLETE) &&
+        !atomic_load(&replica->is_untouched)) {
+        mutex_unlock(&replica->mutex);
+        return false;
+    }
+    promote_and_unlock(replica, true);
+    return true;
 }
 
 /* ---- imports ---- */

@@ -1,7 +1,7 @@
 /* Replica: what a node is while it copies another one.
  *
  *   REPLICAOF, option -> replica_follow() --- the link comes and goes (primary_link.h) ---
- *   REPLICAOF NO ONE  -> replica_promote(): a new history begins, where the log ends
+ *   REPLICAOF NO ONE  -> replica_promote_if_complete(): a new history begins, where the log ends
  *   a cluster         -> replica_wait(): it follows nobody, until it is told whom, or promoted
  *   CLUSTER FOLLOW    -> replica_import_begin(): the link runs, but the node stays a primary
  *
@@ -114,6 +114,7 @@ struct replica {
     bool promotes;                     /* as soon as the log has been changed */
     bool has_others;                   /* who may have the log of the node that is promoted */
     enum replica_hand_over hand_over;
+    atomic_bool is_untouched; /* a load from Redis has begun, but has changed no data yet */
 
     bool is_import;               /* see replica_import_begin() */
     struct buffer import_login;   /* the import's AUTH request; empty: none */
@@ -173,6 +174,9 @@ enum replica_hand_over replica_hand_over_answer(struct replica *replica);
 /* The node is a primary from here on. As replica_follow(). Others may come back who have its log,
  * or had more of it: unless there are none, the log is kept for them. */
 void replica_promote(struct replica *replica, bool has_others);
+/* As replica_promote(), unless a sync has begun to replace the data and has not finished. Returns
+ * false in that case, and changes nothing. */
+[[nodiscard]] bool replica_promote_if_complete(struct replica *replica);
 /* The option replicaof, as CONFIG GET shows it and CONFIG REWRITE keeps it: host and port, or "no"
  * and "one". False: they are no host and port. Under a stop of all workers. */
 bool replica_set_option(struct server *server, const struct span words[2]);

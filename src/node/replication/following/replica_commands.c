@@ -36,17 +36,28 @@ static bool is_no_one(const struct span *words) {
     return span_is(words[0], "no") && span_is(words[1], "one");
 }
 
-/* REPLICAOF NO ONE. On a primary, it only supersedes a pending edit of `replicaof`. */
-static void become_primary(struct session *session) {
+/* REPLICAOF NO ONE [FORCE]. On a primary, it only supersedes a pending edit of `replicaof`. */
+static void become_primary(struct session *session, bool is_forced) {
     struct server *server = session_server(session);
-    if (replica_is_on(server->replica)) {
-        log_notice("MASTER MODE enabled (user request from '%s')",
-                   session->connection->origin.peer);
-        replica_set_option(server, session->args + 1);
-        replica_promote(server->replica, true);
-    } else {
+    if (!replica_is_on(server->replica)) {
         config_edits_supersede(server->config, "replicaof");
+        reply_ok(session->reply);
+        return;
     }
+    if (is_forced) {
+        replica_promote(server->replica, true);
+    } else if (!replica_promote_if_complete(server->replica)) {
+        log_warning("Refused the promotion that '%s' requested, because a sync has replaced only a "
+                    "part of the data.",
+                    session->connection->origin.peer);
+        reply_error(session->reply,
+                    "ERR This replica has incomplete data, because its sync has not finished. Wait "
+                    "for the sync, or promote another replica. To serve the incomplete data, use "
+                    "REPLICAOF NO ONE FORCE");
+        return;
+    }
+    log_notice("MASTER MODE enabled (user request from '%s')", session->connection->origin.peer);
+    replica_set_option(server, session->args + 1);
     reply_ok(session->reply);
 }
 
@@ -87,6 +98,12 @@ static void become_replica(struct session *session) {
 
 /* REPLICAOF and SLAVEOF. */
 static void replicaof_command(struct session *session) {
+    const bool is_forced = session->args_count == 4 && is_no_one(session->args + 1) &&
+                           span_is(session->args[3], "force");
+    if (session->args_count != 3 && !is_forced) {
+        reply_error(session->reply, "ERR wrong number of arguments for 'replicaof' command");
+        return;
+    }
     if (connection_sees_one_server(session->connection)) {
         reply_error(session->reply, "ERR REPLICAOF not allowed on the standalone port of a "
                                     "cluster: the cluster elects its primaries automatically.");
@@ -99,7 +116,7 @@ static void replicaof_command(struct session *session) {
     if (failover_state(session_server(session)->failover) != FAILOVER_NONE) {
         reply_error(session->reply, "ERR REPLICAOF not allowed while failing over.");
     } else if (is_no_one(session->args + 1)) {
-        become_primary(session);
+        become_primary(session, is_forced);
     } else {
         become_replica(session);
     }
@@ -165,18 +182,18 @@ static void role_command(struct session *session) {
 }
 
 #define REPLICAOF_ROW                                                                              \
-    .arity = 3,                                                                                    \
     .flags = COMMAND_ADMIN | COMMAND_NO_ASYNC_LOADING | COMMAND_NO_SCRIPT | COMMAND_STALE |        \
              COMMAND_ALL_WORKERS,                                                                  \
     .rules = RULE_WHILE_INCOMPLETE, .session = replicaof_command, .group = "server",               \
-    .complexity = "O(1)", .summary = "Makes the server a replica of another one, or a primary.",   \
-    .syntax = "<args=<host-port=host port>|<no-one=NO ONE>>"
+    .complexity = "O(1)", .summary = "Makes the server a replica of another one, or a primary."
 
 const struct command replica_commands[] = {
     {
         .name = "replicaof",
         REPLICAOF_ROW,
+        .arity = -3,
         .since = "5.0.0",
+        .syntax = "<args=<host-port=host port>|<no-one=NO ONE [FORCE]>>",
     },
     {
         .name = "role",
@@ -196,6 +213,8 @@ const struct command replica_commands[] = {
     {
         .name = "slaveof",
         REPLICAOF_ROW,
+        .arity = 3,
+        .syntax = "<args=<host-port=host port>|<no-one=NO ONE>>",
         .since = "1.0.0",
         .deprecated_since = "5.0.0",
         .replaced_by = "`REPLICAOF`",

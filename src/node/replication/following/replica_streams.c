@@ -116,7 +116,9 @@ static bool receive_some(struct primary_link *link) {
 /* The log has been changed, or could not be. False: the link has failed. */
 static bool tell_change(struct primary_link *link) {
     struct replica *replica = link->replica;
-    if (follower_stage(link->follower) != FOLLOWER_CHANGE || replica->copy.is_changing) {
+    /* A promotion that has waited for the change must come before the first slot is replaced. */
+    if (follower_stage(link->follower) != FOLLOWER_CHANGE || replica->copy.is_changing ||
+        replica->promotes) {
         return true;
     }
     const struct saving_change *change = &replica->change;

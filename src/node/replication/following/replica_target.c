@@ -92,6 +92,7 @@ static void target_await(void *context, const struct slot_set *slots) {
     if (saving != NULL) {
         saving_give_up(saving);
     }
+    atomic_store(&replica->is_untouched, false);
     node_set_flag(node_of(context), NODE_IS_INCOMPLETE, true);
     replica_links_close_all(replica->server->replicator->replica_links,
                             "this node is resyncing from its own primary");
