@@ -1,6 +1,7 @@
 #include "core/execute/executor.h"
 
 #include "base/memory.h"
+#include "base/protocol/error_code.h"
 
 void executor_init(struct executor *executor, const struct command_table *commands,
                    int64_t (*clock_us)(void)) {
@@ -52,52 +53,48 @@ void executor_select_log_counter(struct executor *executor, const struct command
     }
 }
 
-/* As in Redis: a first word that is no word, or too long for one, stands for ERR. */
-static struct span code_of(struct span text) {
-    const size_t most = EXECUTOR_ERROR_CODE_BYTES_MAX - 1;
-    const char *end = memchr(text.bytes, ' ', text.length < most ? text.length : most);
-    return end == NULL ? span_of_string("ERR") : span_of(text.bytes, (size_t)(end - text.bytes));
-}
-
-/* Finds or adds the row for an error. Returns NULL if the table is full: scripts can invent any
- * number of codes, and further ones count only toward the total. */
-static struct error_statistics *error_row(struct executor *executor, struct span text) {
-    struct span code = code_of(text);
+/* Returns the row of a code, or nullptr. */
+static struct error_statistics *find_error_row(struct executor *executor, struct span code) {
     for (uint32_t i = 0; i < executor->errors_count; i++) {
         if (span_equal(span_of_string(executor->errors[i].code), code)) {
             return &executor->errors[i];
         }
     }
-    if (executor->errors_count == EXECUTOR_ERROR_CODES_MAX) {
-        return NULL;
+    return nullptr;
+}
+
+/* Finds or adds the row for an error. Scripts can invent any number of codes, so the last rows are
+ * reserved for the server's own. A code that gets no row counts as ERR. */
+static struct error_statistics *error_row(struct executor *executor, struct span text) {
+    struct span code = error_code_of(text, EXECUTOR_ERROR_CODE_BYTES_MAX - 2);
+    struct error_statistics *row = find_error_row(executor, code);
+    if (row == nullptr && !error_code_is_builtin(code) &&
+        executor->errors_count >= EXECUTOR_ERROR_CODES_MAX - ERROR_CODES_BUILTIN_MAX) {
+        code = span_of_string(ERROR_CODE_GENERIC);
+        row = find_error_row(executor, code);
     }
-    struct error_statistics *added = &executor->errors[executor->errors_count++];
-    memcpy(added->code, code.bytes, code.length);
-    return added;
+    if (row == nullptr) {
+        ASSERT(executor->errors_count < EXECUTOR_ERROR_CODES_MAX);
+        row = &executor->errors[executor->errors_count++];
+        *row = (struct error_statistics){};
+        memcpy(row->code, code.bytes, code.length);
+    }
+    return row;
 }
 
 void executor_count_error(struct executor *executor, struct span text) {
-    struct error_statistics *row = error_row(executor, text);
     executor->error_replies++;
-    if (row != NULL) {
-        row->count++;
-    }
+    error_row(executor, text)->count++;
 }
 
 void executor_correct_error(struct executor *executor, struct span text, int64_t change) {
-    struct error_statistics *row = error_row(executor, text);
     executor->corrections.error_replies += change;
-    if (row != NULL) {
-        row->correction += change;
-    }
+    error_row(executor, text)->correction += change;
 }
 
 void executor_uncount_error(struct executor *executor, struct span text) {
     executor->error_replies--;
-    for (uint32_t i = 0; i < executor->errors_count; i++) {
-        executor->errors[i].count -=
-            span_equal(span_of_string(executor->errors[i].code), code_of(text));
-    }
+    error_row(executor, text)->count--;
 }
 
 void executor_count_failure(struct executor *executor, struct command_statistics *statistics,

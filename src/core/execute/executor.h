@@ -60,8 +60,8 @@ struct wait_statistics {
     struct histogram durations_us;
 };
 
-/* Errors by their first word, for INFO errorstats. Those without one, or with one of
- * EXECUTOR_ERROR_CODE_BYTES_MAX - 1 bytes and more, count as ERR. */
+/* Errors by their code (base/protocol/error_code.h), for INFO errorstats. A code of
+ * EXECUTOR_ERROR_CODE_BYTES_MAX - 1 bytes or more counts as ERR. */
 struct error_statistics {
     char code[EXECUTOR_ERROR_CODE_BYTES_MAX];
     uint64_t count;

@@ -12,6 +12,14 @@ struct info_record {
     struct buffer sections[INFO_SECTIONS];
 };
 
+enum info_section info_section_titled(struct span title) {
+    enum info_section section = 0;
+    while (section < INFO_SECTIONS && !span_is(title, info_section_names[section])) {
+        section++;
+    }
+    return section;
+}
+
 /* ---- reports ---- */
 
 /* Returns the value of a field, or an empty span. */

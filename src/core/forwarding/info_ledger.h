@@ -33,6 +33,8 @@ enum info_section {
     INFO_SECTIONS,
 };
 extern const char *const info_section_names[INFO_SECTIONS];
+/* Returns the section with this title, or INFO_SECTIONS if it describes only one node. */
+enum info_section info_section_titled(struct span title);
 
 /* One node of the current topology. */
 struct info_report {

@@ -2,9 +2,11 @@
 
 #include "base/histogram.h"
 #include "base/numbers.h"
+#include "base/protocol/error_code.h"
 #include "base/protocol/info_fields.h"
 
 #define HUMAN_SUFFIX "_human"
+#define ERROR_PREFIX "errorstat_"
 #define COUNT_MAX 1e19
 
 /* Fields that are computed from sums: dividend / (divisor - offset). */
@@ -155,9 +157,12 @@ static void append_command(struct buffer *out, const struct info_sums *parts) {
     buffer_append_string(out, "\r\n");
 }
 
-/* Appends a line of errorstats, unless no client has received the error. */
+/* Appends a line of errorstats, unless no client has received the error. Version 0.5.0 reports any
+ * first word as a code, and its counters outlast an upgrade in the ledger. */
 static void append_error(struct buffer *out, const struct info_sum *sum) {
-    if (sum->total > 0) {
+    const size_t prefix = strlen(ERROR_PREFIX);
+    if (sum->total > 0 &&
+        error_code_is_valid(span_of(sum->field.bytes + prefix, sum->field.length - prefix))) {
         buffer_format(out, "%.*s:count=%.0f\r\n", (int)sum->field.length, sum->field.bytes,
                       sum->total);
     }
@@ -195,7 +200,7 @@ static void append_latency(struct buffer *out, const struct info_sums *parts,
 /* Appends a line for each field that any node has reported in the section. */
 static void append_lines(struct buffer *out, const struct info_sums *sums,
                          enum info_section section, const struct info_merge *merge) {
-    static const char *const prefixes[INFO_SECTIONS] = {[INFO_ERRORS] = "errorstat_",
+    static const char *const prefixes[INFO_SECTIONS] = {[INFO_ERRORS] = ERROR_PREFIX,
                                                         [INFO_COMMANDS] = "cmdstat_",
                                                         [INFO_LATENCIES] = INFO_HISTOGRAM_PREFIX};
     for (size_t at = 0; at < sums->count;) {
@@ -222,10 +227,7 @@ void info_merge(const struct info_merge *merge, struct info_ledger *ledger, stru
     struct span rest = merge->own;
     for (struct span title, lines;
          info_take_section(&rest, &title, &lines) && !span_is(title, INFO_LEDGER_TITLE);) {
-        enum info_section section = 0;
-        while (section < INFO_SECTIONS && !span_is(title, info_section_names[section])) {
-            section++;
-        }
+        const enum info_section section = info_section_titled(title);
         buffer_format(out, "%s# %.*s\r\n", out->length == 0 ? "" : "\r\n", (int)title.length,
                       title.bytes);
         if (section <= INFO_STATS) {

@@ -2,6 +2,7 @@
 
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/protocol/error_code.h"
 #include "core/commands/command.h"
 
 static void release_definition(void *definition) {
@@ -66,7 +67,7 @@ void search_reply_unknown_index(struct call *call, struct span name) {
     } else {
         const size_t shown =
             name.length < CATALOG_NAME_BYTES_MAX ? name.length : CATALOG_NAME_BYTES_MAX;
-        reply_error_format(call->reply, "%.*s: no such index", (int)shown, name.bytes);
+        reply_error_format(call->reply, "%.*s" ERROR_NO_SUCH_INDEX, (int)shown, name.bytes);
     }
 }
 

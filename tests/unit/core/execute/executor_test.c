@@ -1,6 +1,7 @@
 #include "core/execute/executor.h"
 
 #include "base/memory.h"
+#include "base/protocol/error_code.h"
 
 #include "tests/unit/unit.h"
 
@@ -147,29 +148,52 @@ START_TEST(a_text_without_a_code_that_the_table_can_hold_counts_as_ERR) {
     executor_count_error(&fixture.executor, span_of_string("ERR with a code"));
     executor_count_error(&fixture.executor, span_of_string(" with an empty one"));
     const struct executor *executor = &fixture.executor;
-    ck_assert_uint_eq(executor->errors_count, 3);
+    ck_assert_uint_eq(executor->errors_count, 2);
     ck_assert_uint_eq(strlen(executor->errors[0].code), longest);
     ck_assert_uint_eq(executor->errors[0].count, 1);
     ck_assert_str_eq(executor->errors[1].code, "ERR");
-    ck_assert_uint_eq(executor->errors[1].count, 4);
-    ck_assert_str_eq(executor->errors[2].code, "");
+    ck_assert_uint_eq(executor->errors[1].count, 5);
     close_fixture(&fixture);
 }
 END_TEST
 
-START_TEST(words_beyond_the_tables_room_are_counted_in_the_sum_only) {
+START_TEST(names_of_keys_and_indexes_are_not_error_codes) {
+    static const char *const errors[] = {"customer7" ERROR_NO_SUCH_INDEX,
+                                         "ACME" ERROR_NO_SUCH_INDEX,
+                                         "ACME CORP" ERROR_NO_SUCH_INDEX,
+                                         "OOM x" ERROR_NO_SUCH_INDEX " script: on line 1",
+                                         "session:7Hq2 is locked",
+                                         "01ARZ3NDEK is locked",
+                                         "ada is unknown"};
     struct fixture fixture;
     open_fixture(&fixture);
-    for (int i = 0; i < EXECUTOR_ERROR_CODES_MAX + 10; i++) {
-        char text[32];
-        snprintf(text, sizeof(text), "CODE%d of many", i);
-        executor_count_error(&fixture.executor, span_of_string(text));
+    for (size_t i = 0; i < UNIT_COUNT(errors); i++) {
+        executor_count_error(&fixture.executor, span_of_string(errors[i]));
     }
-    const struct executor *executor = &fixture.executor;
-    ck_assert_uint_eq(executor->errors_count, EXECUTOR_ERROR_CODES_MAX);
-    ck_assert_uint_eq(executor->error_replies, EXECUTOR_ERROR_CODES_MAX + 10);
-    executor_count_error(&fixture.executor, span_of_string("CODE0 again"));
+    ck_assert_uint_eq(fixture.executor.errors_count, 1);
+    ck_assert_str_eq(fixture.executor.errors[0].code, "ERR");
+    close_fixture(&fixture);
+}
+END_TEST
+
+START_TEST(the_codes_of_scripts_do_not_displace_those_of_the_server) {
+    constexpr int invented_count = EXECUTOR_ERROR_CODES_MAX + 10;
+    constexpr uint32_t listed_count = EXECUTOR_ERROR_CODES_MAX - ERROR_CODES_BUILTIN_MAX;
+    struct fixture fixture;
+    open_fixture(&fixture);
+    struct executor *executor = &fixture.executor;
+    for (int i = 0; i < invented_count; i++) {
+        char text[32];
+        snprintf(text, sizeof(text), "CODE_%c%c of many", 'A' + i / 26, 'A' + i % 26);
+        executor_count_error(executor, span_of_string(text));
+    }
+    executor_count_error(executor, span_of_string("CODE_AA again"));
+    executor_count_error(executor, span_of_string("OOM no memory"));
     ck_assert_uint_eq(executor->errors[0].count, 2);
+    ck_assert_str_eq(executor->errors[listed_count].code, "ERR");
+    ck_assert_uint_eq(executor->errors[listed_count].count, invented_count - listed_count);
+    ck_assert_str_eq(executor->errors[listed_count + 1].code, "OOM");
+    ck_assert_uint_eq(executor->error_replies, invented_count + 2);
     close_fixture(&fixture);
 }
 END_TEST
@@ -280,7 +304,8 @@ int main(void) {
         an_error_is_counted_for_its_command_and_by_its_first_word,
         what_looks_like_an_error_and_is_none_is_not_counted,
         a_text_without_a_code_that_the_table_can_hold_counts_as_ERR,
-        words_beyond_the_tables_room_are_counted_in_the_sum_only,
+        names_of_keys_and_indexes_are_not_error_codes,
+        the_codes_of_scripts_do_not_displace_those_of_the_server,
         a_command_that_may_be_slow_is_timed_each_time,
         a_fast_command_is_timed_first_and_then_once_in_a_sample_with_its_weight,
         everything_is_timed_when_the_server_asks_for_it,
