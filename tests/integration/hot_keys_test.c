@@ -58,11 +58,17 @@ START_TEST(samples_show_the_hottest_key_of_all_workers) {
 }
 END_TEST
 
-START_TEST(info_names_only_keys_that_the_user_may_read) {
+START_TEST(only_info_hotkeys_names_keys_and_only_to_their_readers) {
     struct server server = server_start(server_worker_options[_i], NULL);
     redisContext *client = server_connect(&server);
     repeat(client, 5000, (const char *[]){"GET a"}, 1);
     expect_hottest(client, "share=1.000,db=0,slot=15495,key=a\r\n");
+    static const char *const of_agents[] = {"INFO", "INFO default", "INFO all", "INFO everything"};
+    for (size_t i = 0; i < UNIT_COUNT(of_agents); i++) {
+        redisReply *info = redisCommand(client, of_agents[i]);
+        ck_assert_ptr_nonnull(strstr(info->str, "slot=15495\r\n"));
+        freeReplyObject(info);
+    }
     EXPECT(client, "+OK", "ACL SETUSER watcher on nopass +info ~b");
     EXPECT(client, "+OK", "AUTH watcher x");
     expect_hottest(client, "slot=15495\r\n");
@@ -157,7 +163,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         samples_show_the_hottest_key_of_all_workers,
-        info_names_only_keys_that_the_user_may_read,
+        only_info_hotkeys_names_keys_and_only_to_their_readers,
         a_shortened_name_is_only_for_users_who_may_read_every_key,
         redis_cli_finds_the_hot_key_without_an_lfu_policy,
         hotkeys_sums_the_bytes_of_all_workers,

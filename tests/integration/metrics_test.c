@@ -373,16 +373,12 @@ static void heat_until_listed(const struct watched *watched, const char *request
     } while (strstr(response, "tarn_hot_key_share{") == NULL);
 }
 
-START_TEST(a_hot_key_is_named_as_text_and_only_to_its_readers) {
+START_TEST(no_label_has_the_name_of_a_key_or_an_index) {
     struct watched watched = watched_start(_i, NULL);
-    EXPECT(watched.client, "+OK", "ACL SETUSER watcher on >eyes +info ~public* %W~private*");
+    EXPECT(watched.client, "+OK", "ACL SETUSER watcher on >eyes +@all ~*");
+    EXPECT_PART(watched.client, "no such index", "FT.SEARCH private-index *");
     heat_until_listed(&watched, AS_WATCHER);
     ck_assert_ptr_null(strstr(response, "private"));
-    ck_assert_ptr_nonnull(strstr(response, ",key=\"\"} 1\n"));
-    EXPECT(watched.client, "+OK", "ACL SETUSER watcher %R~private*");
-    heat_until_listed(&watched, AS_WATCHER);
-    ck_assert_ptr_nonnull(
-        strstr(response, ",key=\"private\\\"\\\\x0a\\\\x5c\\\\xff\xc3\xa9\"} 1\n"));
     watched_stop(&watched);
 }
 END_TEST
@@ -643,7 +639,7 @@ int main(void) {
         the_last_figures_are_served_while_a_script_holds_all_workers,
         a_node_that_loads_is_scraped_and_ends_in_order,
         a_scraper_logs_in_as_a_user_who_may_run_info,
-        a_hot_key_is_named_as_text_and_only_to_its_readers,
+        no_label_has_the_name_of_a_key_or_an_index,
         protected_mode_refuses_the_name_of_a_stranger,
         metrics_hosts_limits_the_names_of_all_routes,
         a_request_without_a_password_needs_a_known_or_private_name,

@@ -888,6 +888,13 @@ START_TEST(command_with_an_option_that_is_not_known_here_ends_the_link) {
     server_expect_log(&server, "command \"SET\" on key \"b\" in database 0: ERR syntax error");
     EXPECT(client, "[1 nil nil]", "MGET a b c");
     EXPECT_PART(client, "master_link_status:down", "INFO replication");
+    EXPECT_PART(client, "on key \"b\" in database 0", "INFO replication");
+    redisReply *info = redisCommand(client, "INFO");
+    ck_assert_ptr_nonnull(strstr(info->str, "on key *redacted* in database 0: ERR syntax error"));
+    freeReplyObject(info);
+    EXPECT(client, "+OK", "ACL SETUSER default resetkeys ~a");
+    EXPECT_PART(client, "on key *redacted* in database 0", "INFO replication");
+    EXPECT(client, "+OK", "ACL SETUSER default allkeys");
     close(fd);
     close(listener);
     redisFree(client);

@@ -21,7 +21,6 @@ from compat.server import Server, die_with_parent, port_pick
 from documents_test import ALERTS, DASHBOARD, MANUAL, TARN_SERVER, TOP, promtool, read
 
 HOT_KEY = b'hot "key"\n\\\xff\xc3\xa9'
-HOT_KEY_LABEL = 'hot "key"\\x0a\\x5c\\xff\u00e9'
 AUTHORIZATION = "Basic " + base64.b64encode(b"watcher:eyes").decode()
 ANSWER_SECONDS_MAX = 180
 
@@ -214,8 +213,8 @@ class Scraped(unittest.TestCase):
                 selector = ",".join(f'{label}!=""' for label in labels.split())
                 self.expect(f"redis_{name}{{{selector}}}")
 
-    def test_name_of_a_key_arrives_as_text(self) -> None:
-        self.assertEqual(self.expect('tarn_hot_key_share{job="primary"}')[0]["metric"]["key"], HOT_KEY_LABEL)
+    def test_a_hot_key_arrives_without_its_name(self) -> None:
+        self.assertNotIn("key", self.expect('tarn_hot_key_share{job="primary"}')[0]["metric"])
 
     def test_figures_of_the_cluster_are_right(self) -> None:
         for query in ("sum(tarn_shard_members_in_sync) == 4", "sum(tarn_is_in_sync) == 2", "sum(redis_db_keys) == 2",

@@ -40,5 +40,11 @@ class Ordering(undo_test.Tools):
                                               r"\d+ round trips\n.*RELAXED.*MULTI.*unsharded")
         self.assertEqual([row["library"] for row in json.loads(self.tool("status", "--json"))["ordering_losses"]],
                          ["phpredis"])
+        for section in "default", "all", "everything":
+            self.assertNotIn("shop", str(front.ask("INFO", section)))
+        for node in ports:
+            node.ask("ACL", "SETUSER", "default", "-client|list")
+        self.assertIn("ordering_client0:name=,library=,host=,waits=", str(front.ask("INFO", "forwarding")))
+        self.assertIn("  hidden clients (", self.tool("status"))
         front.ask("CONFIG", "RESETSTAT")
         self.assertFalse(is_reported())

@@ -327,6 +327,8 @@ def read_info(node: Node, link: Link) -> None:
     text = link.text("INFO", "everything")
     answered_at = time.time()
     node.info = parse_info(text)
+    if node.lines("tarn_forward_ordering_client"):      # Only a request that names the section gets the clients' names.
+        node.info.update(parse_info(link.text("INFO", "forwarding")))
     clock = node.number("server_time_usec") / 1e6
     node.clock_ahead_seconds = clock - answered_at, clock - asked_at
 

@@ -109,10 +109,16 @@ def ordering_losses(cluster: Cluster) -> List[OrderingLoss]:
     return sorted((OrderingLoss(*client, *cost) for client, cost in sums.items()), key=lambda loss: -loss.lost_usec)
 
 
+def _client_text(loss: OrderingLoss) -> str:
+    """Identifies the client, unless the nodes hide it from this user."""
+    if not loss.host:
+        return "hidden clients (their names need the CLIENT LIST permission)"
+    return f"{loss.name or 'unnamed client'}{f' ({loss.library})' if loss.library else ''} at {loss.host}"
+
+
 def ordering_lines(cluster: Cluster) -> List[str]:
     """The clients that lose the most time to strict ordering, and the remedy. Empty if there are none."""
-    lines = [f"  {loss.name or 'unnamed client'}{f' ({loss.library})' if loss.library else ''} at {loss.host}: "
-             f"{loss.lost_usec / 1e6:,.1f} s in {count_text(loss.waits, 'round trip')}"
+    lines = [f"  {_client_text(loss)}: {loss.lost_usec / 1e6:,.1f} s in {count_text(loss.waits, 'round trip')}"
              for loss in ordering_losses(cluster)[:CLIENTS_MAX]]
     if not lines:
         return []

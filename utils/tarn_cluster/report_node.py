@@ -36,7 +36,7 @@ def _latency_events(reply: Sequence[Any]) -> List[Dict[str, Any]]:
 
 
 CONFIG = Source("config.txt", "CONFIG GET *", config_text)
-INFO = Source("info.txt", "INFO everything")
+INFO = Source("info.txt", "INFO everything hotkeys")
 COMMAND_LOGS = {    # with the unit of each log
     Source("slow-commands.txt", f"SLOWLOG GET {LOG_ENTRIES_MAX}"): "us",
     Source("large-requests.txt", f"COMMANDLOG GET {LOG_ENTRIES_MAX} large-request", is_optional=True): "bytes",

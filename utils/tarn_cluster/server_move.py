@@ -17,7 +17,7 @@ from .copier import TryAgain
 from .effort import size_text, time_text
 from .index_copy import IndexCopy
 from .link import LOCAL_HOST, Address, NodeError
-from .node import count_text
+from .node import count_text, parse_info
 from .server import (POLL_SECONDS, REPLAY_OPTIONS, Server, can_follow, check_same_options, is_local, keys_of, program_of,
                      replicas_of, stored_password_lines)
 from .server_side import LoneServer
@@ -180,7 +180,8 @@ class ServerMove:
             was_ready = is_ready
             is_busy = "1" in (info["master_sync_in_progress"], info["loading"], info["aof_rewrite_in_progress"])
             linked = now if is_busy or info["master_link_status"] == "up" else linked
-            problem = info.get("master_link_error", "") or problem
+            if info.get("master_link_error"):       # Only a request that names the section gets the name of a refused key.
+                problem = parse_info(self.target.link.text("INFO", "replication")).get("master_link_error") or problem
             if now - linked > LINK_SECONDS_MAX:
                 raise NodeError(f"{self.target.address} cannot replicate from {self.source.address}: "
                                 + (problem or "see its server log for the cause"))

@@ -206,6 +206,15 @@ bool permit_key_prefix(const struct user *user, uint32_t database, struct span p
     return is_allowed;
 }
 
+bool permit_all_key_names(const struct user *user, uint32_t database_count) {
+    for (uint32_t database = 0; !user->is_unrestricted && database < database_count; database++) {
+        if (!permit_key_prefix(user, database, span_of("", 0))) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool permit_found_key(const struct user *user, const struct command_attempt *attempt,
                       struct span key) {
     bool is_allowed = user->is_unrestricted;

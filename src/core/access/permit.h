@@ -45,6 +45,8 @@ bool permit_all_keys(const struct user *user, const struct command_attempt *atte
 bool permit_key_name(const struct user *user, uint32_t database, struct span name, bool is_cut);
 /* Whether any selector lets the user read all keys of this database that begin with the prefix. */
 bool permit_key_prefix(const struct user *user, uint32_t database, struct span prefix);
+/* Whether the user may read all keys of so many databases. */
+bool permit_all_key_names(const struct user *user, uint32_t database_count);
 /* Whether a selector that allows the command may also read a key that the command has found without
  * an argument naming it, as a search does. */
 bool permit_found_key(const struct user *user, const struct command_attempt *attempt,

@@ -2,6 +2,7 @@
 
 #include "base/hex.h"
 #include "base/io/clock.h"
+#include "base/logger_style.h"
 #include "base/memory.h"
 #include "base/protocol/info_fields.h"
 #include "node/replication/failover.h"
@@ -59,8 +60,27 @@ static void append_attempts(struct buffer *info, const struct replica *replica) 
     info_signed(info, "total_disconnect_time_sec", down_ms / 1000);
 }
 
+/* Appends a field with the reason why a link has failed. A refused import quotes a key, in the form
+ * 'key "NAME" in database 0', and a protocol error ends with the bytes that were received. */
+static void append_error(struct buffer *info, const char *field, bool shows_keys,
+                         const char *reason) {
+    const char *key = strstr(reason, "key \"");
+    const char *quoted = key != nullptr ? key : strstr(reason, "found \"");
+    if (shows_keys || quoted == nullptr) {
+        info_text(info, field, reason);
+        return;
+    }
+    const char *rest = ""; /* A name can contain the closing words, so the last ones count. */
+    for (const char *at = key; at != nullptr && (at = strstr(at, "\" in database ")) != nullptr;) {
+        rest = ++at;
+    }
+    buffer_format(info, "%s:%.*s" LOG_REDACTED "%s\r\n", field, (int)(strchr(quoted, '"') - reason),
+                  reason, rest);
+}
+
 /* The link to the primary. With the replica's mutex. `offset` is replica_offset(). */
-static void append_link(struct buffer *info, const struct replica *replica, int64_t offset) {
+static void append_link(struct buffer *info, const struct replica *replica, int64_t offset,
+                        bool shows_keys) {
     const struct options *options = replica->server->options;
     const struct follower_figures *link = &replica->figures;
     const bool is_up = replica->state == REPLICA_CONNECTED;
@@ -82,7 +102,7 @@ static void append_link(struct buffer *info, const struct replica *replica, int6
     if (!is_up) {
         info_signed(info, "master_link_down_since_seconds",
                     (now_ms() - replica->down_since_ms) / 1000);
-        info_text(info, "master_link_error", replica->reason);
+        append_error(info, "master_link_error", shows_keys, replica->reason);
     }
     /* Sentinel never promotes a replica with priority 0. */
     const bool is_incomplete = node_has_flag(&replica->server->node, NODE_IS_INCOMPLETE);
@@ -115,7 +135,7 @@ static void append_copies(struct buffer *info, const struct replica *replica) {
 /* ---- as a primary ---- */
 
 /* The link of CLUSTER FOLLOW, if there is one. With the replica's mutex. */
-static void append_import(struct buffer *info, const struct replica *replica) {
+static void append_import(struct buffer *info, const struct replica *replica, bool shows_keys) {
     if (!replica->is_import) {
         return;
     }
@@ -125,7 +145,7 @@ static void append_import(struct buffer *info, const struct replica *replica) {
     info_unsigned(info, "tarn_follow_port", replica->port);
     info_text(info, "tarn_follow_status", is_up ? "up" : otherwise);
     info_unsigned(info, "tarn_follow_offset", is_up ? replica->redis_stand.offset : 0);
-    info_text(info, "tarn_follow_error", is_up ? "" : replica->reason);
+    append_error(info, "tarn_follow_error", shows_keys, is_up ? "" : replica->reason);
 }
 
 static const char *state_of(const struct replication_link *link) {
@@ -236,14 +256,14 @@ static void append_digests(struct buffer *info, struct replication *replication,
     info_unsigned(info, "tarn_digest_own_slots_healed", digests.own_healed);
 }
 
-void info_replication(struct buffer *info, struct server *server) {
+static void append_section(struct buffer *info, struct server *server, bool shows_keys) {
     struct replica *replica = server->replica;
     const bool is_replica = node_is_led(&server->node) && replica_is_on(replica);
     info_text(info, "role", is_replica ? "slave" : "master");
     if (is_replica) {
         int64_t offset = replica_offset(replica);
         mutex_lock(&replica->mutex);
-        append_link(info, replica, offset < 0 ? 0 : offset);
+        append_link(info, replica, offset < 0 ? 0 : offset, shows_keys);
         mutex_unlock(&replica->mutex);
     }
     append_replicas(info, server);
@@ -253,7 +273,7 @@ void info_replication(struct buffer *info, struct server *server) {
     append_id(info, "tarn_node_id", server->replication->node_id);
     mutex_unlock(&server->replication->mutex);
     mutex_lock(&replica->mutex);
-    append_import(info, replica);
+    append_import(info, replica, shows_keys);
     append_copies(info, replica);
     uint64_t own_healed = replica->heal.count;
     mutex_unlock(&replica->mutex);
@@ -261,4 +281,12 @@ void info_replication(struct buffer *info, struct server *server) {
     if (is_replica) {
         info_unsigned(info, "tarn_slots_healed", own_healed);
     }
+}
+
+void info_replication(struct buffer *info, struct server *server) {
+    append_section(info, server, false);
+}
+
+void info_replication_with_keys(struct buffer *info, struct server *server) {
+    append_section(info, server, true);
 }

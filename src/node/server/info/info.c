@@ -1,13 +1,18 @@
 /* INFO: what the server tells of itself. Sections, fields and their order are Redis'. Our own are
  * the sections "cold", "waits", "forwarding", "labels" and "workers", and the fields that begin
  * with "tarn_". A section is a function, and a field a call in it: base/protocol/info_fields.h.
+ *
+ * Monitoring agents store the replies to INFO and INFO all. So a section has the names of keys or
+ * clients only if the request names that section, and the user may see them.
  */
 #include "node/server/info/info.h"
 
+#include "core/access/permit.h"
 #include "core/store/index_catalog.h"
 #include "node/cluster/face_answers.h"
 #include "node/forwarding/info_history.h"
 #include "node/replication/replication_info.h"
+#include "node/server/web/web_login.h"
 #include "node/worker/session/modules.h"
 
 /* The default sections fit a buffer of this size. */
@@ -121,6 +126,39 @@ void info_append_surveyed(struct buffer *info, struct server *server, const stru
     }
 }
 
+/* Whether an argument of INFO is the section's own name. */
+static bool is_named(const struct section *section, const struct session *session) {
+    bool is_found = false;
+    for (uint32_t i = 1; i < session->args_count; i++) {
+        is_found |= span_is(session->args[i], section->name);
+    }
+    return is_found;
+}
+
+/* Appends the fields of a section as this client may see them. */
+static void append_for_client(struct buffer *info, const struct section *section,
+                              const struct session *session, const struct tally *tally) {
+    struct server *server = session_server(session);
+    const struct user *user = session->connection->user;
+    const bool may_have_names = is_named(section, session);
+    if (connection_sees_one_server(session->connection) &&
+        info_append_as_one_server(info, section->name, session, tally)) {
+        return;
+    }
+    if (section->append == info_replication && may_have_names &&
+        permit_all_key_names(user, server->node.keyspace->database_count)) {
+        info_replication_with_keys(info, server);
+        return;
+    }
+    append_section(info, section, server, tally);
+    if (section->append == info_hot_keys) {
+        info_append_hot_keys(info, session, may_have_names);
+    } else if (section->append_tallied == info_forwarding) {
+        info_append_ordering_losses(info, tally,
+                                    may_have_names && web_may_run(server, user, "client|list"));
+    }
+}
+
 /* Appends the sections that the arguments name; without any, the default ones. */
 static void append_sections(struct buffer *info, const struct session *session) {
     struct server *server = session_server(session);
@@ -138,13 +176,7 @@ static void append_sections(struct buffer *info, const struct session *session) 
     buffer_reserve(info, USUAL_BYTES); /* The tally must not measure this buffer. */
     for (size_t i = 0; i < count; i++) {
         buffer_format(info, "%s# %s\r\n", info->length == 0 ? "" : "\r\n", wanted[i]->title);
-        if (!connection_sees_one_server(session->connection) ||
-            !info_append_as_one_server(info, wanted[i]->name, session, &tally)) {
-            append_section(info, wanted[i], server, &tally);
-        }
-        if (wanted[i]->append == info_hot_keys) {
-            info_append_hot_keys(info, session);
-        }
+        append_for_client(info, wanted[i], session, &tally);
         if (session->connection->remote.reports_share) {
             info_append_share(info, wanted[i]->name, &server->node, &tally);
         }

@@ -49,12 +49,17 @@ void info_cold(struct buffer *info, struct server *server);
 void info_cold_reset(const struct node *node);
 /* info_forwarding.c. Only for a node of a cluster. */
 void info_forwarding(struct buffer *info, struct server *server, const struct tally *tally);
+/* A line for each of the clients that lose the most time to strict ordering. Without
+ * `shows_clients`, their names, libraries and addresses are empty. */
+void info_append_ordering_losses(struct buffer *info, const struct tally *tally,
+                                 bool shows_clients);
 /* info_labels.c. Only for a node of a cluster. */
 void info_labels(struct buffer *info, struct server *server);
 /* info_hot_keys.c */
 void info_hot_keys(struct buffer *info, struct server *server);
-/* A line for each hot key. It has the key's name if the session's user may read that key. */
-void info_append_hot_keys(struct buffer *info, const struct session *session);
+/* A line for each hot key. It has the key's name if the request has named this section, and the
+ * session's user may read that key. */
+void info_append_hot_keys(struct buffer *info, const struct session *session, bool is_named);
 /* info_search.c */
 void info_search(struct buffer *info, struct server *server, const struct tally *tally);
 /* info_persistence.c */

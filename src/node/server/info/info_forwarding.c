@@ -35,17 +35,19 @@ static void append_peer(struct buffer *info, const struct forward_peer *peer,
     append_value(info, peer->trouble);
 }
 
-/* Appends a line for each of the clients that lose the most time to strict ordering. */
-static void append_ordering_losses(struct buffer *info, const struct forward_tally *tally) {
+void info_append_ordering_losses(struct buffer *info, const struct tally *tally,
+                                 bool shows_clients) {
+    static const struct ordering_client hidden = {};
     struct ordering_loss top[ORDERING_REPORTED_MAX];
-    const size_t count = ordering_losses_rank(buffer_span(&tally->ordering_losses), top);
+    const size_t count = ordering_losses_rank(buffer_span(&tally->forwarding.ordering_losses), top);
     for (size_t i = 0; i < count; i++) {
+        const struct ordering_client *client = shows_clients ? &top[i].client : &hidden;
         buffer_format(info, "tarn_forward_ordering_client%zu:name=", i);
-        append_value(info, top[i].client.name);
+        append_value(info, client->name);
         buffer_append_string(info, ",library=");
-        append_value(info, top[i].client.library);
-        buffer_format(info, ",host=%s,waits=%" PRIu64 ",lost_usec=%" PRIu64 "\r\n",
-                      top[i].client.host, top[i].cost.waits, top[i].cost.lost_us);
+        append_value(info, client->library);
+        buffer_format(info, ",host=%s,waits=%" PRIu64 ",lost_usec=%" PRIu64 "\r\n", client->host,
+                      top[i].cost.waits, top[i].cost.lost_us);
     }
 }
 
@@ -72,7 +74,6 @@ void info_forwarding(struct buffer *info, struct server *server, const struct ta
     info_unsigned(info, "tarn_forward_prepared", atomic_load(&pins->prepared_count));
     info_unsigned(info, "tarn_forward_prepared_age_ms",
                   (uint64_t)atomic_load(&pins->prepared_age_ms));
-    append_ordering_losses(info, all);
 
     const struct map *map = server->node.cluster->map;
     size_t count = 0;

@@ -29,7 +29,7 @@ static void append_name(struct buffer *info, const struct hot_key *key) {
     buffer_append_string(info, key->is_cut ? "..." : "");
 }
 
-void info_append_hot_keys(struct buffer *info, const struct session *session) {
+void info_append_hot_keys(struct buffer *info, const struct session *session, bool is_named) {
     struct hot_key keys[HOT_KEYS_LISTED_MAX];
     const size_t count = hot_keys_list(session_node(session)->hot_keys, keys);
     for (size_t i = 0; i < count; i++) {
@@ -39,7 +39,7 @@ void info_append_hot_keys(struct buffer *info, const struct session *session) {
         buffer_format(info, "tarn_hotkey_%zu:ops_per_sec=%lld,share=%lld.%03lld,db=%u,slot=%u", i,
                       llround(key->per_second), thousandths / 1000, thousandths % 1000,
                       key->database, key->slot);
-        if (hot_key_is_readable(key, session->connection->user)) {
+        if (is_named && hot_key_is_readable(key, session->connection->user)) {
             buffer_append_string(info, ",key=");
             append_name(info, key);
         }

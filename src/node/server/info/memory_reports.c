@@ -189,14 +189,11 @@ static bool is_readable(const struct key_group *group, const struct user *user) 
  * the estimate, which exists even if value-compression is off. */
 static void restrict_estimate(struct census_result *census, const struct node *node,
                               const struct user *user) {
-    for (uint32_t database = 0; database < node->keyspace->database_count; database++) {
-        if (!permit_key_prefix(user, database, span_of("", 0))) {
-            for (size_t i = 0; i < census->groups_count; i++) {
-                census->groups[i].savable_bytes = 0;
-            }
-            census->other.savable_bytes = 0;
-            return;
+    if (!permit_all_key_names(user, node->keyspace->database_count)) {
+        for (size_t i = 0; i < census->groups_count; i++) {
+            census->groups[i].savable_bytes = 0;
         }
+        census->other.savable_bytes = 0;
     }
 }
 

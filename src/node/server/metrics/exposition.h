@@ -17,7 +17,6 @@ struct disk_trend;
 struct metric_input {
     struct node *node; /* only for what any thread may read */
     const struct survey *survey;
-    const struct user *user; /* who asks */
     const struct disk_trend *disk_trend;
     struct disk_space disk_space;
 };

@@ -275,7 +275,7 @@ void source_command_wait_seconds(struct exposition *exposition) {
 
 /* ---- hot keys ---- */
 
-/* The rank tells keys apart whose names are hidden or cut. */
+/* No label has the key's name: it can be a secret, and Prometheus shows labels to all its users. */
 static void add_hot_keys(struct exposition *exposition, bool is_share) {
     const struct survey *survey = exposition->input->survey;
     for (size_t i = 0; i < survey->hot_keys_count; i++) {
@@ -286,14 +286,12 @@ static void add_hot_keys(struct exposition *exposition, bool is_share) {
         char rank[NUMBER_TEXT_BYTES_MAX];
         char database[2 + NUMBER_TEXT_BYTES_MAX] = "db";
         char slot[NUMBER_TEXT_BYTES_MAX];
-        const bool is_readable = hot_key_is_readable(key, exposition->input->user);
         const struct metric_sample sample = {
             .labels =
                 {
                     text_of(rank, i + 1),
                     span_of(database, 2 + text_of(database + 2, key->database).length),
                     text_of(slot, key->slot),
-                    span_of(key->name, is_readable ? key->length : 0),
                 },
             .value = is_share ? key->share : key->per_second,
         };

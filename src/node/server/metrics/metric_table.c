@@ -21,7 +21,7 @@
 #define OF_PRIMARY .labels = {{"master_host", NULL}, {"master_port", NULL}}
 #define OF_PEER                                                                                    \
     .lines = "tarn_forward_peer", .labels = {{"peer_host", "host"}, {"peer_port", "port"}}
-#define OF_HOT_KEY .labels = {{"rank", NULL}, {"db", NULL}, {"slot", NULL}, {"key", NULL}}
+#define OF_HOT_KEY .labels = {{"rank", NULL}, {"db", NULL}, {"slot", NULL}}
 
 #define PANEL(text, grafana_unit) .panel = {.title = (text), .unit = (grafana_unit)}
 #define CRITICAL "critical"
@@ -263,8 +263,8 @@ const struct metric metric_table[] = {
                "maxmemory, or add a shard."},
      PANEL("Evicted keys", "ops")},
     {GAUGE("tarn_hot_key_commands_per_second",
-           "Command rate of each of the ten hottest keys that receive at least 1% of commands. The "
-           "key label is empty unless the user may read the key."),
+           "Command rate of each of the ten hottest keys that receive at least 1% of commands. "
+           "INFO hotkeys and the web UI show their names."),
      OF_HOT_KEY, .write = source_hot_key_rates, PANEL("Hot keys", "ops")},
     {GAUGE("tarn_hot_key_share",
            "Fraction of all key commands that each hot key receives, from 0 to 1."),

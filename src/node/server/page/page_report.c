@@ -176,16 +176,20 @@ static void write_forwarding(const struct survey *survey, struct buffer *out) {
 }
 
 /* Writes the clients that lose the most time to strict ordering. */
-static void write_ordering_losses(const struct survey *survey, struct buffer *out) {
+static void write_ordering_losses(const struct page_viewer *viewer, struct buffer *out) {
+    static const struct ordering_client hidden = {};
+    const struct survey *survey = viewer->survey;
+    const bool shows_clients = page_viewer_may(viewer, "client|list");
     struct ordering_loss top[ORDERING_REPORTED_MAX];
     const size_t count =
         ordering_losses_rank(buffer_span(&survey->tally.forwarding.ordering_losses), top);
     json_open(out, "ordering_losses", '[');
     for (size_t i = 0; i < count; i++) {
+        const struct ordering_client *client = shows_clients ? &top[i].client : &hidden;
         json_open(out, NULL, '{');
-        json_text(out, "name", top[i].client.name);
-        json_text(out, "library", top[i].client.library);
-        json_text(out, "host", top[i].client.host);
+        json_text(out, "name", client->name);
+        json_text(out, "library", client->library);
+        json_text(out, "host", client->host);
         json_number(out, "waits", top[i].cost.waits);
         json_number(out, "lost_us", top[i].cost.lost_us);
         json_close(out, '}');
@@ -307,7 +311,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
         write_replicas(viewer->server->replication, out);
         write_hot_keys(viewer, out);
         write_forwarding(survey, out);
-        write_ordering_losses(survey, out);
+        write_ordering_losses(viewer, out);
         write_changes(viewer, samples, out);
         write_edits(viewer, out);
         page_traffic_write(viewer->traffic, viewer->server->node.commands, out);

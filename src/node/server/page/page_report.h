@@ -5,7 +5,7 @@
  *
  *   figures, replicas, weaknesses   INFO
  *   commands, error codes           INFO
- *   clients                         INFO and CLIENT LIST
+ *   clients and their names         INFO and CLIENT LIST
  *   names of hot keys               INFO, and the right to read the key
  *   flushes, configuration changes  INFO
  *   values of changed options       CONFIG GET

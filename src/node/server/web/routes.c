@@ -13,7 +13,6 @@ static void serve_metrics(struct web_request *request) {
         &(struct metric_input){
             .node = &request->server->node,
             .survey = request->survey,
-            .user = request->user,
             .disk_space = web_disk_space(request->server->web),
             .disk_trend = web_disk_trend(request->server->web),
         },

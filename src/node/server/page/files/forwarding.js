@@ -90,7 +90,8 @@ export function orderingSection(members) {
     const rows = [...clients.values()].sort((one, other) => other.lost_us - one.lost_us).slice(0, CLIENTS_MAX)
         .map((loss) => [
             [
-                element("span.address", {}, format.readable(loss.name) || "unnamed client"),
+                element("span.address", {},
+                    format.readable(loss.name) || (loss.host ? "unnamed client" : "hidden clients")),
                 element("span.quiet.under", {}, format.readable(loss.library)),
             ],
             format.readable(loss.host), format.count(loss.waits), format.duration(loss.lost_us),
