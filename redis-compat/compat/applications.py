@@ -35,8 +35,7 @@ CACHES = ("Laravel", "cacheops")
 SHARDS = 3
 # Long enough for a busy machine. A longer timeout would slow down the elections when nodes join.
 NODE_TIMEOUT_MS = 5000
-OPTIONS = (*NODE_OPTIONS, "--bind", "127.0.0.1", "--cluster-sharded-databases", "1",
-           "--cluster-standalone-scope", "cluster")
+OPTIONS = (*NODE_OPTIONS, "--bind", "127.0.0.1", "--cluster-sharded-databases", "1")
 # Progress that each process must make in each topology. A cache's steps cover all of its keys.
 STEPS = {"produce": 20, "work": 5, "cache": 25}
 WAIT_SECONDS_MAX = 180

@@ -1,7 +1,8 @@
-/* What tools see at the standalone port with cluster-standalone-scope cluster. The cluster has
+/* What tools see at the standalone port with the default cluster-standalone-scope. The cluster has
  * three shards, with the keys "b", "c" and "a". Node 3 is a replica of the first shard. All checks
  * share the cluster, so their order matters. */
 #include "tests/integration/faces.h"
+#include "tests/integration/replicas.h"
 
 #include <stdarg.h>
 
@@ -152,7 +153,7 @@ static void check_latency(const struct server *nodes, redisContext *tool) {
     EXPECT(tool, ":0", "HLEN {a}none");
     EXPECT(tool, ":0", "HLEN {c}none");
     EXPECT_PART(tool, "[hlen [calls :2 histogram_usec [:", "LATENCY HISTOGRAM hlen");
-    EXPECT_PART(tool, " :2]]]", "LATENCY HISTOGRAM hlen");
+    EXPECT_PART(tool, " :2]]]", "LATENCY HISTOGRAM hlen hlen");
     EXPECT_PART(tool, "-ERR No samples", "LATENCY GRAPH command");
     EXPECT(tool, "+OK", "CONFIG SET latency-monitor-threshold 1");
     node_ask(&nodes[1], "DEBUG SLEEP 0.005");
@@ -198,6 +199,77 @@ static void check_clients(const struct server *nodes, redisContext *tool) {
         expect_closed(clients[i]);
         redisFree(clients[i]);
     }
+}
+
+/* A pause holds the writes at every node, and any entry node can end it. */
+static void check_pause(const struct server *nodes, redisContext *tool) {
+    redisContext *writers[NODES];
+    EXPECT(tool, "-ERR timeout is negative", "CLIENT PAUSE -1");
+    EXPECT(tool, "+OK", "CLIENT PAUSE 1000000 WRITE");
+    for (size_t i = 0; i < NODES; i++) {
+        writers[i] = i == 2 ? server_connect(&nodes[i]) : standalone_connect(&nodes[i]);
+        client_send(writers[i], "INCR a");
+        node_expect_soon(&nodes[i], "blocked_clients:1\r", "INFO clients");
+    }
+    EXPECT(tool, "nil", "GET a");
+    const struct server other = standalone_of(&nodes[3]);
+    ck_assert_str_eq(node_ask(&other, "CLIENT UNPAUSE").bytes, "+OK");
+    for (size_t i = 0; i < NODES; i++) {
+        ck_assert_int_eq(client_read(writers[i]).bytes[0], ':');
+        redisFree(writers[i]);
+    }
+    EXPECT(tool, "+OK", "CLIENT PAUSE 50 ALL");
+    EXPECT(tool, "4", "GETDEL a");
+}
+
+/* A transaction runs on one node, so it must not report that it has paused or killed all
+ * clients. */
+static void check_transactions(redisContext *tool) {
+    static const char *const commands[] = {"CLIENT PAUSE 1000000", "CLIENT UNPAUSE",
+                                           "CLIENT KILL USER default"};
+    for (size_t i = 0; i < UNIT_COUNT(commands); i++) {
+        EXPECT(tool, "+OK", "MULTI");
+        EXPECT(tool, "+QUEUED", commands[i]);
+        EXPECT(tool, "+QUEUED", "SET a 1");
+        EXPECT_PART(tool, "must run on several nodes", "EXEC");
+    }
+    EXPECT(tool, "nil", "GET a");
+}
+
+/* Returns a field of the reply to INFO without arguments. */
+static long long plain_info(redisContext *client, const char *name) {
+    redisReply *reply = redisCommand(client, "INFO");
+    const long long value = info_field(reply, name);
+    freeReplyObject(reply);
+    return value;
+}
+
+/* Returns how many times a node has run INFO. */
+static long long count_infos(const struct server *node) {
+    const struct reply_text text = node_ask(node, "INFO commandstats");
+    const char *part = "cmdstat_info:calls=";
+    const char *at = strstr(text.bytes, part);
+    return at == nullptr ? 0 : strtoll(at + strlen(part), nullptr, 10);
+}
+
+/* A flood of INFO, as when many clients connect, spares the replicas and still has totals. */
+static void check_info_flood(const struct server *nodes, redisContext *tool) {
+    constexpr int flood = 200;
+    EXPECT(tool, "+OK", "CONFIG RESETSTAT");
+    for (int i = 0; i < flood; i++) {
+        EXPECT(tool, "nil", "GET a");
+        ck_assert_int_eq(plain_info(tool, "tarn_scope_nodes"), NODES);
+    }
+    eventually_int(plain_info(tool, "keyspace_misses"), ==, flood);
+    /* A slow machine may need a longer flood. */
+    long long sent = flood;
+    for (; count_infos(&nodes[3]) >= sent / 2; sent += flood) {
+        for (int i = 0; i < flood; i++) {
+            client_ask(tool, "INFO");
+        }
+    }
+    EXPECT(tool, "+OK", "CONFIG RESETSTAT");
+    eventually_int(plain_info(tool, "keyspace_misses"), ==, 0);
 }
 
 /* SCAN continues into the next shard, but not beyond COUNT. */
@@ -297,7 +369,7 @@ START_TEST(tools_see_one_server) {
     struct server nodes[NODES];
     char options[160];
     snprintf(options, sizeof(options),
-             "--cluster-standalone-scope cluster --cluster-node-timeout 5000 "
+             "--cluster-node-timeout 5000 "
              "--enable-debug-command yes %s",
              server_worker_options[_i]);
     faces_start(nodes, NODES, options);
@@ -309,6 +381,9 @@ START_TEST(tools_see_one_server) {
     check_latency(nodes, tool);
     check_saves(nodes, tool);
     check_clients(nodes, tool);
+    check_pause(nodes, tool);
+    check_transactions(tool);
+    check_info_flood(nodes, tool);
     check_scan(tool);
     check_flush(&nodes[1], tool, "ON");
     check_flush(&nodes[3], tool, "ON BCAST");

@@ -103,8 +103,8 @@ static struct reply_text ask_with_id(redisContext *client, const char *command, 
     return client_ask(client, text);
 }
 
-START_TEST(the_client_id_of_another_node_is_rejected) {
-    faces_start(nodes, 2, "--workers 1");
+START_TEST(with_node_scope_the_client_id_of_another_node_is_rejected) {
+    faces_start(nodes, 2, "--workers 1 --cluster-standalone-scope node");
     faces_form(nodes, 2, 2);
     redisContext *client = standalone_connect(&nodes[0]);
     redisContext *other = standalone_connect(&nodes[1]);
@@ -244,7 +244,7 @@ END_TEST
 
 int main(void) {
     const TTest *const tests[] = {messages_of_one_connection_keep_their_order,
-                                  the_client_id_of_another_node_is_rejected,
+                                  with_node_scope_the_client_id_of_another_node_is_rejected,
                                   large_forwarded_replies_are_paced_and_evict_nothing,
                                   flow_control_does_not_use_up_the_timeout_of_a_blocking_command,
                                   a_slow_reader_stays_connected_through_a_planned_failover};

@@ -587,7 +587,7 @@ START_TEST(reports_do_not_depend_on_a_primary_that_is_down) {
     struct server nodes[SHARDS];
     char options[160];
     snprintf(options, sizeof(options),
-             "--cluster-standalone-scope cluster --cluster-node-timeout 5000 "
+             "--cluster-node-timeout 5000 "
              "--cluster-forward-timeout 500 %s",
              server_worker_options[_i]);
     faces_start(nodes, SHARDS, options);

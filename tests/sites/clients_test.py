@@ -119,7 +119,7 @@ class ClientsTest(unittest.TestCase):
 
     def test_home_clients_do_not_wait_for_a_stalled_standby(self) -> None:
         """Changes and messages arrive later, even if their client has left."""
-        with TwoSites(2, round_trip_ms=2, config="cluster-standalone-scope cluster\ncluster-node-timeout 3000") as cluster:
+        with TwoSites(2, round_trip_ms=2, config="cluster-node-timeout 3000") as cluster:
             writer = self.fill(cluster)
             spare = cluster.west.add_node()
             cluster.west.start()
@@ -149,7 +149,7 @@ class ClientsTest(unittest.TestCase):
 
     def test_revocations_cover_the_standby_site_or_name_it(self) -> None:
         """Without shared configuration, a standby node would never get a change that it has missed."""
-        with TwoSites(2, config="cluster-standalone-scope cluster\ncluster-node-timeout 3000") as cluster:
+        with TwoSites(2, config="cluster-node-timeout 3000") as cluster:
             self.fill(cluster)
             standby = cluster.west.nodes[0]
             cluster.east.ask("ACL", "SETUSER", "shop", "on", ">leaked", "+@all")

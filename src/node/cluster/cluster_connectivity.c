@@ -4,13 +4,17 @@
 #include "node/forwarding/connectivity.h"
 #include "node/worker/admission/pin_waits.h"
 
-/* Returns how the bus reaches a node. */
-static enum bus_contact contact_of(const struct member *member, const struct map_node *node) {
+/* Returns how the bus reaches a node. Appends the ID of a suspected node to `suspects`. */
+static enum bus_contact contact_of(const struct member *member, const struct map_node *node,
+                                   struct buffer *suspects) {
     struct raft_id id;
     struct member_peer peer;
     memcpy(id.bytes, node->id, MAP_ID_BYTES);
     if (!member_peer_read(member, &id, &peer)) {
         return CONTACT_LOST;
+    }
+    if (peer.is_suspected) {
+        buffer_append(suspects, node->id, MAP_ID_BYTES);
     }
     if (peer.is_relayed || peer.is_linked) {
         return peer.is_relayed ? CONTACT_RELAYED : CONTACT_DIRECT;
@@ -24,9 +28,12 @@ bool cluster_connectivity_step(const struct cluster_connectivity *own, struct cl
     struct member_status status;
     member_status_read(member, &status);
     enum bus_contact contacts[MAP_NODES_MAX];
+    struct buffer suspects = BUFFER_EMPTY;
     for (uint16_t node = 0; node < map->nodes_count; node++) {
-        contacts[node] = contact_of(member, &map->nodes[node]);
+        contacts[node] = contact_of(member, &map->nodes[node], &suspects);
     }
+    connectivity_set_suspects(seat->face.connectivity, buffer_span(&suspects));
+    buffer_free(&suspects);
     const uint64_t now_ms = (uint64_t)machine_clock_ms(&seat->face.clock);
     const uint64_t timeout_ms = member_timing_of(own->settings.node_timeout_ms).failed_ms;
     const struct reachability_input input = {

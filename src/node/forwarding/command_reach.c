@@ -1,5 +1,6 @@
 #include "node/forwarding/command_reach.h"
 
+#include "base/numbers.h"
 #include "base/option.h"
 #include "core/forwarding/info_ledger.h"
 #include "node/forwarding/fanout_kinds.h"
@@ -52,11 +53,37 @@ bool command_reach_only_commits(const struct cluster *cluster,
            !(is_config_set(command) && sets_option_with(cluster, command, OPTION_CREDENTIAL));
 }
 
+/* Whether the filters of a CLIENT KILL include exactly one ID or address. */
+static bool filters_one_client(const struct queued_command *command) {
+    uint32_t count = 0;
+    for (uint32_t i = 2; i < command->args_count; i += 2) {
+        int64_t second_id = 0;
+        if (number_parse(command->args[i], &second_id)) {
+            return false;
+        }
+        count += span_is(command->args[i], "id") || span_is(command->args[i], "addr");
+    }
+    return count == 1;
+}
+
+bool command_reach_names_one_client(const struct queued_command *command) {
+    const char *name = command->command->full_name;
+    return strcmp(name, "client|unblock") == 0 ||
+           (strcmp(name, "client|kill") == 0 &&
+            (command->args_count == 3 || filters_one_client(command)));
+}
+
+bool command_reach_controls_clients(const struct queued_command *command) {
+    const char *name = command->command->full_name;
+    return strcmp(name, "client|pause") == 0 || strcmp(name, "client|unpause") == 0 ||
+           (strcmp(name, "client|kill") == 0 && !command_reach_names_one_client(command));
+}
+
 bool command_reach_concerns_access(const struct cluster *cluster,
                                    const struct queued_command *command) {
     const char *name = command->command->full_name;
-    return strncmp(name, "acl|", strlen("acl|")) == 0 || strcmp(name, "client|kill") == 0 ||
-           strcmp(name, "client|list") == 0 || strcmp(name, "client|unblock") == 0 ||
+    return strncmp(name, "acl|", strlen("acl|")) == 0 || strcmp(name, "client|list") == 0 ||
+           command_reach_names_one_client(command) || command_reach_controls_clients(command) ||
            (is_config_set(command) && sets_option_with(cluster, command, OPTION_CREDENTIAL));
 }
 
@@ -183,7 +210,9 @@ static const struct command_reach wider_rows[] = {
 static const struct command_reach scope_rows[] = {
     {.name = "client|kill", TO_NODES(fanout_scope_change)},
     {.name = "client|list", TO_NODES(fanout_client_list)},
+    {.name = "client|pause", TO_NODES(fanout_scope_change)},
     {.name = "client|unblock", TO_NODES(fanout_scope_change)},
+    {.name = "client|unpause", TO_NODES(fanout_scope_change)},
     {.name = "commandlog|get", TO_NODES(fanout_log_get)},
     {.name = "commandlog|len", TO_NODES(fanout_log_len)},
     {.name = "commandlog|reset", TO_NODES(fanout_scope_change)},

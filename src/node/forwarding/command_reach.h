@@ -51,6 +51,11 @@ bool command_reach_commits(const struct cluster *cluster, const struct queued_co
 /* Whether such a command needs only the entry node, because it sets no credentials as well. */
 bool command_reach_only_commits(const struct cluster *cluster,
                                 const struct queued_command *command);
+/* Whether the command is a CLIENT KILL or UNBLOCK that can match at most one client. */
+bool command_reach_names_one_client(const struct queued_command *command);
+/* Whether the command is CLIENT PAUSE, UNPAUSE, or a KILL that can match several clients. Its reply
+ * would not reveal that it has run on only one node. */
+bool command_reach_controls_clients(const struct queued_command *command);
 /* Whether the command manages users, passwords or clients. Even a home client then waits for the
  * standby nodes. */
 bool command_reach_concerns_access(const struct cluster *cluster,

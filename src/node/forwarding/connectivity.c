@@ -83,6 +83,25 @@ struct peer_message *connectivity_take_incoming(struct connectivity *connectivit
     return found;
 }
 
+/* ---- suspected nodes ---- */
+
+void connectivity_set_suspects(struct connectivity *connectivity, struct span ids) {
+    mutex_lock(&connectivity->mutex);
+    buffer_clear(&connectivity->suspects);
+    buffer_append_span(&connectivity->suspects, ids);
+    mutex_unlock(&connectivity->mutex);
+}
+
+bool connectivity_suspects(struct connectivity *connectivity, const unsigned char *node) {
+    bool is_found = false;
+    mutex_lock(&connectivity->mutex);
+    for (size_t at = 0; at < connectivity->suspects.length && !is_found; at += MAP_ID_BYTES) {
+        is_found = memcmp(connectivity->suspects.bytes + at, node, MAP_ID_BYTES) == 0;
+    }
+    mutex_unlock(&connectivity->mutex);
+    return is_found;
+}
+
 /* ---- lifecycle ---- */
 
 struct connectivity *connectivity_new(void) {
@@ -108,6 +127,7 @@ static void drop_all(struct list *queue) {
 }
 
 void connectivity_free(struct connectivity *connectivity) {
+    buffer_free(&connectivity->suspects);
     drop_all(&connectivity->outgoing);
     drop_all(&connectivity->incoming);
     reachability_free(&connectivity->reachability);

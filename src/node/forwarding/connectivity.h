@@ -7,6 +7,7 @@
 #ifndef TARN_FORWARDING_CONNECTIVITY_H
 #define TARN_FORWARDING_CONNECTIVITY_H
 
+#include "base/buffer.h"
 #include "base/io/mutex.h"
 #include "base/list.h"
 #include "core/cluster/member/bus/reachability.h"
@@ -35,8 +36,9 @@ struct connectivity {
 
     struct mutex mutex; /* guards the rest */
     struct reachability reachability;
-    struct list outgoing; /* for the cluster thread */
-    struct list incoming; /* for the resolver */
+    struct buffer suspects; /* the IDs of the nodes that CLUSTER NODES flags with "fail?" */
+    struct list outgoing;   /* for the cluster thread */
+    struct list incoming;   /* for the resolver */
 };
 
 struct connectivity *connectivity_new(void);
@@ -65,6 +67,10 @@ void connectivity_filter_ports(const struct connectivity *connectivity, struct m
 /* Runs reachability_step(), and publishes its results. Returns true if `hides_ports` has
  * changed. */
 bool connectivity_step(struct connectivity *connectivity, const struct reachability_input *input);
+/* Replaces the list of suspected nodes with a copy of these concatenated IDs. */
+void connectivity_set_suspects(struct connectivity *connectivity, struct span ids);
+/* Whether the node with this ID has stopped answering on the bus. */
+bool connectivity_suspects(struct connectivity *connectivity, const unsigned char *node);
 /* As reachability_observe(). */
 bool connectivity_observe(struct connectivity *connectivity, const unsigned char *primary,
                           enum link_health health, uint64_t now_ms);

@@ -213,6 +213,13 @@ static bool add_any(struct search *search, uint32_t database, const struct queue
     return row->reach != REACH_NODES && row->reach != REACH_KEYSPACE && row->reach != REACH_SAVES;
 }
 
+/* Whether the client's commands about clients and statistics cover several nodes. */
+static bool has_cluster_scope(const struct search *search) {
+    const struct connection *connection = search->connection;
+    return connection->face == FACE_STANDALONE && search->cluster->map->nodes_count > 1 &&
+           connection->home->node->options->cluster_standalone_scope == SCOPE_CLUSTER;
+}
+
 /* Notes the shards on which the client watches keys. */
 static void add_watched(struct search *search) {
     const struct transaction *transaction = search->connection->transaction;
@@ -242,6 +249,11 @@ static bool add_transaction(struct search *search) {
     for (struct request_walk walk = databases_walk_queue(connection); request_walk_next(&walk);) {
         if (is_forwarded && (walk.command->command->command->rules & RULE_CHANGES_CONFIG) != 0) {
             continue;
+        }
+        if (UNLIKELY(walk.command->command->parent != nullptr) && has_cluster_scope(search) &&
+            command_reach_controls_clients(walk.command)) {
+            search->found = (struct destination){.kind = DESTINATION_SHARDS, .error = SPANS_NODES};
+            return false;
         }
         needs_shard |= add_any(search, walk.database, walk.command, true);
         commits |=
@@ -283,8 +295,7 @@ static const struct fanout_kind *extension_of(const struct search *search,
         strcmp(command->command->full_name, "sync") == 0) {
         return map->shards[map->nodes[cluster->myself].shard].slots == SLOTS ? NULL : &fanout_rdb;
     }
-    const struct fanout_kind *kind = command_reach_extension(
-        command, connection->home->node->options->cluster_standalone_scope == SCOPE_CLUSTER);
+    const struct fanout_kind *kind = command_reach_extension(command, has_cluster_scope(search));
     const bool is_needless = kind == &fanout_function_stats &&
                              !needs_several(cluster, connection->database, REACH_ALL_DATA);
     return is_needless ? NULL : kind;

@@ -1,17 +1,30 @@
 /* INFO with the section "keyspace" or "persistence", or with cluster-wide statistics. The other
  * nodes report first, in one round. The entry node then runs the client's own request, and merges
- * the reports into that reply. INFO is a health check, so the round has a time limit.
+ * the reports into that reply. INFO is a health check, so the round has a time limit, and it
+ * leaves out the nodes that are known to be down.
+ *
+ * An INFO that reuses recent statistics (core/forwarding/info_reuse.h) has them in fanout.own. It
+ * asks only the primaries, for their keys and saves.
  *
  * A transaction cannot wait for other nodes while it runs. If it reports saves, the same round
  * precedes EXEC, and the transaction keeps the result. */
 #include "node/forwarding/fanout_kinds.h"
 
 #include "base/memory.h"
+#include "core/forwarding/info_reuse.h"
 #include "core/forwarding/info_saves.h"
 #include "node/forwarding/command_reach.h"
+#include "node/forwarding/connectivity.h"
 #include "node/forwarding/info_history.h"
+#include "node/forwarding/link_watch.h"
 
-enum stage { STAGE_NEW, STAGE_PAUSED, STAGE_ASKED_SHARDS, STAGE_ASKED_FRONT };
+enum stage {
+    STAGE_NEW,
+    STAGE_PAUSED,
+    STAGE_ASKED_SHARDS,
+    STAGE_ASKED_FRONT,
+    STAGE_ASKED_ONLY_FRONT
+};
 
 /* The sums of one database over the shards. */
 struct database_sums {
@@ -97,6 +110,16 @@ static bool wants_section(const struct fanout *fanout, const char *section) {
                : command_reach_shows_section(&command, section, true);
 }
 
+/* Whether the round collects the statistics of all nodes. */
+static bool wants_statistics(const struct fanout *fanout) {
+    return fanout->kind == &fanout_cluster_info && fanout->own == nullptr;
+}
+
+/* Whether the request may reuse statistics, and provides those for later requests. */
+static bool is_plain_cluster_info(const struct fanout *fanout) {
+    return fanout->kind == &fanout_cluster_info && fanout_command(fanout).args_count == 1;
+}
+
 /* Makes the round's questions: first the shards if their keys are wanted, then all other nodes
  * whose statistics or saves are wanted. */
 static void plan(struct fanout *fanout) {
@@ -111,13 +134,26 @@ static void plan(struct fanout *fanout) {
     }
     for (uint16_t node = 0; node < map->nodes_count; node++) {
         const bool is_wanted =
-            fanout->kind == &fanout_cluster_info || (wants_saves && map_is_primary(map, node));
+            wants_statistics(fanout) || (wants_saves && map_is_primary(map, node));
         if (is_wanted && node != entry_node_of(fanout) && fanout_may_await(fanout, node) &&
             !(wants_keys && serves_slots(map, node))) {
             fanout_add_node(fanout, node);
         }
     }
     fanout->due_ms = fanout->began_ms + FANOUT_PROMPT_MS;
+}
+
+/* Marks the link to a node as late if the node is not responding, so that the round omits it at
+ * once. The cluster may be unable to declare the node failed, because that needs a majority. */
+static void omit_if_unresponsive(const struct fanout *fanout, uint16_t node) {
+    if (node == MAP_NOBODY || node == entry_node_of(fanout)) {
+        return;
+    }
+    const struct worker *worker = fanout->connection->home;
+    struct forward_link *link = forward_link_to(worker->forwarding, node);
+    link->is_late |= link->state == LINK_UP
+                         ? link_is_suspect(link)
+                         : connectivity_suspects(worker->node->cluster->connectivity, link->node);
 }
 
 /* Asks one node for the sections that the reply needs from it. A question only about saves does not
@@ -131,7 +167,7 @@ static void ask(struct fanout *fanout, struct question *question) {
     if (question->is_for_shard) {
         args[count++] = span_of_string("keyspace");
     }
-    if (fanout->kind == &fanout_cluster_info && node != entry_node_of(fanout)) {
+    if (wants_statistics(fanout) && node != entry_node_of(fanout)) {
         mode |= TUNNEL_SHARE;
         for (int i = 0; i < INFO_SECTIONS; i++) {
             if (command_reach_shows_section(&own, info_section_names[i], i < INFO_COMMANDS)) {
@@ -146,6 +182,7 @@ static void ask(struct fanout *fanout, struct question *question) {
     } else if (wants_section(fanout, "persistence") && map_is_primary(fanout->map, node)) {
         args[count++] = span_of_string("persistence");
     }
+    omit_if_unresponsive(fanout, node);
     struct inlet *inlet = fanout_begin(fanout, question, mode | TUNNEL_COUNTS);
     if (inlet != NULL) {
         const struct command_entry *info =
@@ -223,6 +260,9 @@ static void merge_statistics(const struct fanout *fanout, const struct question 
                                      .percentiles = percentiles->values,
                                      .percentiles_count = percentiles->count};
     info_history_merge(own->info_history, &merge, text);
+    if (is_plain_cluster_info(fanout)) {
+        info_history_store_reusable(own->info_history, buffer_span(text));
+    }
     memory_free(reports);
 }
 
@@ -253,24 +293,37 @@ static struct info_saves merge_saves(const struct fanout *fanout, const struct q
     return saves;
 }
 
+/* Writes a reply to INFO with the saves and keys of all primaries. */
+static void merge_primaries(const struct fanout *fanout, const struct question *front,
+                            struct span own, struct buffer *text) {
+    const struct info_saves saves = merge_saves(fanout, front);
+    info_saves_write(&saves, own, text);
+    struct span lines;
+    if (info_find_section(buffer_span(text), "keyspace", &lines)) {
+        text->length = (size_t)(lines.bytes - text->bytes); /* It is the last section. */
+        append_sums(fanout, text);
+    }
+}
+
 /* Ends the request with the entry node's reply, into which the other answers are merged. */
 static void answer(struct fanout *fanout, const struct question *front) {
     struct buffer statistics = BUFFER_EMPTY;
-    struct span own = question_text(front);
-    if (fanout->kind == &fanout_cluster_info) {
+    struct buffer merged = BUFFER_EMPTY;
+    struct span text = question_text(front);
+    if (wants_statistics(fanout)) {
         merge_statistics(fanout, front, &statistics);
-        own = buffer_span(&statistics);
+        text = buffer_span(&statistics);
+    } else if (fanout->own != nullptr) {
+        info_reuse_splice(&(struct info_splice){.own = text, .reused = span_of_string(fanout->own)},
+                          &statistics);
+        text = buffer_span(&statistics);
     }
-    const struct info_saves saves = merge_saves(fanout, front);
-    struct buffer text = BUFFER_EMPTY;
-    info_saves_write(&saves, own, &text);
-    struct span lines;
-    if (info_find_section(buffer_span(&text), "keyspace", &lines)) {
-        text.length = (size_t)(lines.bytes - text.bytes); /* It is the last section. */
-        append_sums(fanout, &text);
+    if (fanout->stage != STAGE_ASKED_ONLY_FRONT) {
+        merge_primaries(fanout, front, text, &merged);
+        text = buffer_span(&merged);
     }
-    reply_verbatim(fanout_reply(fanout), "txt", buffer_span(&text));
-    buffer_free(&text);
+    reply_verbatim(fanout_reply(fanout), "txt", text);
+    buffer_free(&merged);
     buffer_free(&statistics);
     fanout_end(fanout);
 }
@@ -283,16 +336,28 @@ static struct question *add_front(struct fanout *fanout) {
     return &fanout->questions[fanout->questions_count - 1];
 }
 
+/* Whether the entry node's own keys and saves are those of the cluster. */
+static bool is_only_primary(const struct fanout *fanout) {
+    const struct map *map = fanout_map(fanout);
+    return map->shards_count == 1 && map_is_primary(map, entry_node_of(fanout));
+}
+
 /* Asks the other nodes, then the entry node, and answers. */
 static void step(struct fanout *fanout) {
     const struct queued_command command = fanout_command(fanout);
-    if (fanout->stage != STAGE_ASKED_FRONT) {
-        if (run_round(fanout)) {
+    if (fanout->stage == STAGE_NEW && is_plain_cluster_info(fanout)) {
+        fanout->own = info_history_take_reusable(fanout->connection->home->node->info_history);
+    }
+    if (fanout->stage < STAGE_ASKED_FRONT) {
+        const bool skips_round =
+            fanout->stage == STAGE_NEW && fanout->own != nullptr && is_only_primary(fanout);
+        if (!skips_round && run_round(fanout)) {
             return;
         }
-        struct inlet *inlet = fanout_begin(
-            fanout, add_front(fanout),
-            TUNNEL_ANY_NODE | (fanout->kind == &fanout_cluster_info ? TUNNEL_SHARE : 0U));
+        struct inlet *inlet =
+            fanout_begin(fanout, add_front(fanout),
+                         TUNNEL_ANY_NODE | (wants_statistics(fanout) ? TUNNEL_SHARE : 0U));
+        fanout->stage = skips_round ? STAGE_ASKED_ONLY_FRONT : STAGE_ASKED_FRONT;
         if (inlet != NULL) {
             inlet_add_request(inlet, &command, false);
             inlet_send(inlet);

@@ -306,15 +306,27 @@ static void history_step(struct fanout *fanout) {
     fanout_end(fanout);
 }
 
+/* Whether a measurement from the index `first` on has this name. */
+static bool has_name_from(const struct measurements *all, size_t first, struct span name) {
+    for (size_t i = first; i < all->count; i++) {
+        if (span_equal(all->items[i].name, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Adds the calls in each bucket of a node's histograms, whose counts are cumulative. The key of a
- * bucket is its upper bound. Key 0 holds the total calls of a command. */
+ * bucket is its upper bound. Key 0 holds the total calls of a command. A command that the request
+ * names twice counts once. */
 static void add_buckets(const struct question *question, struct measurements *buckets) {
+    const size_t first = buckets->count;
     struct reply_mark next = {.at = 0};
     for (int64_t commands = enter(question, &next) / 2; commands > 0; commands--) {
         const struct span name = reply_take_string(&question->answer, &next);
         struct reply_mark at = next;
         next = reply_skip(&question->answer, next);
-        if (enter(question, &at) < 4) {
+        if (enter(question, &at) < 4 || has_name_from(buckets, first, name)) {
             continue;
         }
         reply_take_string(&question->answer, &at); /* "calls" */

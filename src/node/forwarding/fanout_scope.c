@@ -1,5 +1,5 @@
 /* HOTKEYS, and the commands that cover all nodes with cluster-standalone-scope cluster, such as
- * CLIENT LIST, SLOWLOG and CONFIG RESETSTAT. The entry node runs the command first, so that an
+ * CLIENT LIST, CLIENT PAUSE and SLOWLOG. The entry node runs the command first, so that an
  * invalid one goes no further. Reads omit nodes that do not answer promptly. Changes wait for every
  * node that has not failed, and their error names a node that they have missed. A change to one
  * client has the time limit of a read, so that an unrelated node cannot stall it. */
@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/cluster/map/map_sites.h"
+#include "node/forwarding/command_reach.h"
 #include "node/worker/connection/slow_log.h"
 
 #include <stdlib.h>
@@ -95,31 +96,11 @@ static int64_t sum_of(const struct fanout *fanout) {
 
 /* ---- changes ---- */
 
-/* Whether the filters of a valid CLIENT KILL include exactly one ID or address. */
-static bool filters_one_client(const struct queued_command *command) {
-    uint32_t count = 0;
-    for (uint32_t i = 2; i < command->args_count; i += 2) {
-        int64_t second_id = 0;
-        if (number_parse(command->args[i], &second_id)) {
-            return false;
-        }
-        count += span_is(command->args[i], "id") || span_is(command->args[i], "addr");
-    }
-    return count == 1;
-}
-
-/* Whether CLIENT KILL or UNBLOCK can match at most one client. */
-static bool names_one_client(const struct queued_command *command) {
-    const char *name = command->command->full_name;
-    return strcmp(name, "client|unblock") == 0 ||
-           (strcmp(name, "client|kill") == 0 &&
-            (command->args_count == 3 || filters_one_client(command)));
-}
-
 /* Whether the request is a CLIENT KILL that can match clients of several nodes. */
 static bool kills_many(const struct fanout *fanout) {
     const struct queued_command command = fanout_command(fanout);
-    return strcmp(command.command->full_name, "client|kill") == 0 && !names_one_client(&command);
+    return strcmp(command.command->full_name, "client|kill") == 0 &&
+           !command_reach_names_one_client(&command);
 }
 
 /* Whether a change is incomplete without the question's node. A standby node that counts as failed
@@ -169,7 +150,7 @@ static const char *partial_change_advice(const struct queued_command *command) {
 /* Runs a change on all nodes, or only on the entry node if that has the one client named. */
 static void change_step(struct fanout *fanout) {
     const struct queued_command command = fanout_command(fanout);
-    const bool is_single = names_one_client(&command);
+    const bool is_single = command_reach_names_one_client(&command);
     if (!ask_self(fanout)) {
         return;
     }

@@ -3,10 +3,13 @@
 #include "base/io/clock.h"
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
+#include "base/units.h"
+#include "core/forwarding/info_reuse.h"
 
 struct info_history {
     struct mutex mutex;
     struct info_ledger ledger;
+    struct info_reuse reuse;
 };
 
 struct info_history *info_history_new(void) {
@@ -18,6 +21,7 @@ struct info_history *info_history_new(void) {
 void info_history_free(struct info_history *history) {
     if (history != NULL) {
         info_ledger_free(&history->ledger);
+        info_reuse_clear(&history->reuse);
         mutex_destroy(&history->mutex);
         memory_free(history);
     }
@@ -39,5 +43,25 @@ void info_history_write(struct info_history *history, struct buffer *report) {
 void info_history_reset(struct info_history *history) {
     mutex_lock(&history->mutex);
     info_ledger_reset(&history->ledger, clock_wall_ms());
+    info_reuse_clear(&history->reuse);
+    mutex_unlock(&history->mutex);
+}
+
+char *info_history_take_reusable(struct info_history *history) {
+    char *copy = nullptr;
+    mutex_lock(&history->mutex);
+    const struct span sections = info_reuse_take(&history->reuse, clock_monotonic_us() / US_PER_MS);
+    if (sections.length > 0) {
+        copy = memory_alloc(sections.length + 1);
+        memcpy(copy, sections.bytes, sections.length);
+        copy[sections.length] = '\0';
+    }
+    mutex_unlock(&history->mutex);
+    return copy;
+}
+
+void info_history_store_reusable(struct info_history *history, struct span merged) {
+    mutex_lock(&history->mutex);
+    info_reuse_store(&history->reuse, merged, clock_monotonic_us() / US_PER_MS);
     mutex_unlock(&history->mutex);
 }

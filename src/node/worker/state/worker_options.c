@@ -370,9 +370,9 @@ static const struct option rows[] = {
         .flags = OPTION_SHARED,
         .offset = offsetof(struct worker_options, cluster_standalone_scope),
         .words = scope_words,
-        .default_text = "node",
+        .default_text = "cluster",
         .help = "Selects whether INFO statistics, CONFIG RESETSTAT, SLOWLOG, COMMANDLOG, "
-                "LATENCY, MEMORY PURGE, and CLIENT LIST, KILL and UNBLOCK on "
+                "LATENCY, MEMORY PURGE, and CLIENT LIST, KILL, PAUSE, UNPAUSE and UNBLOCK on "
                 "cluster-standalone-port cover the entry node or "
                 "the whole cluster. The main port always reports the node itself.",
     },

@@ -1,5 +1,6 @@
 #include "core/forwarding/info_merge.h"
 
+#include "core/forwarding/info_reuse.h"
 #include "core/forwarding/info_saves.h"
 #include "tests/unit/unit.h"
 
@@ -213,8 +214,57 @@ START_TEST(a_transaction_reports_all_primaries_and_its_own_save) {
 }
 END_TEST
 
+START_TEST(a_name_that_another_node_reports_as_an_error_code_is_omitted) {
+    struct fixture fixture = {};
+    ck_assert_str_eq(MERGED(&fixture, "# Errorstats\nerrorstat_OOM:count=1\n" LEDGER,
+                            "# Errorstats\nerrorstat_customer7::count=1\n" LEDGER, ""),
+                     "# Errorstats\r\nerrorstat_OOM:count=1\r\n");
+    fixture_free(&fixture);
+}
+END_TEST
+
+START_TEST(statistics_are_reused_only_after_a_burst_and_while_they_are_recent) {
+    constexpr int64_t start_ms = 5000;
+    const struct span reply = span_of_string("# Stats\r\nkeyspace_hits:9\r\n");
+    struct info_reuse reuse = {};
+    info_reuse_store(&reuse, reply, start_ms);
+    for (int i = 0; i < INFO_REUSE_BURST; i++) {
+        ck_assert_uint_eq(info_reuse_take(&reuse, start_ms).length, 0);
+    }
+    for (int64_t at_ms = start_ms; at_ms <= start_ms + INFO_REUSE_AGE_MS_MAX;
+         at_ms += INFO_REUSE_INTERVAL_MS) {
+        ck_assert(span_equal(info_reuse_take(&reuse, at_ms), reply));
+        ck_assert_uint_eq(info_reuse_take(&reuse, at_ms + INFO_REUSE_INTERVAL_MS).length, 0);
+    }
+    ck_assert_uint_eq(info_reuse_take(&reuse, start_ms + INFO_REUSE_AGE_MS_MAX + 1).length, 0);
+    info_reuse_clear(&reuse);
+}
+END_TEST
+
+START_TEST(reuse_replaces_only_the_cluster_wide_sections) {
+    struct info_reuse reuse = {};
+    struct buffer out = BUFFER_EMPTY;
+    info_reuse_store(&reuse, span_of_string("# Server\r\nuptime:1\r\n\r\n# Stats\r\nhits:9\r\n"),
+                     0);
+    info_reuse_splice(
+        &(struct info_splice){
+            .own = span_of_string(
+                "# Server\r\nuptime:2\r\n\r\n# Stats\r\nhits:1\r\n\r\n# Keyspace\r\n"),
+            .reused = buffer_span(&reuse.sections)},
+        &out);
+    buffer_append_byte(&out, '\0');
+    ck_assert_str_eq(out.bytes,
+                     "# Server\r\nuptime:2\r\n\r\n# Stats\r\nhits:9\r\n\r\n# Keyspace\r\n");
+    buffer_free(&out);
+    info_reuse_clear(&reuse);
+}
+END_TEST
+
 int main(void) {
-    const TTest *tests[] = {memory_covers_primaries_and_derived_fields_follow_the_sums,
+    const TTest *tests[] = {a_name_that_another_node_reports_as_an_error_code_is_omitted,
+                            statistics_are_reused_only_after_a_burst_and_while_they_are_recent,
+                            reuse_replaces_only_the_cluster_wide_sections,
+                            memory_covers_primaries_and_derived_fields_follow_the_sums,
                             internal_steps_and_the_calls_of_an_earlier_version_are_omitted,
                             the_estimate_for_twice_the_memory_follows_the_sums,
                             percentiles_come_from_the_merged_histogram,
