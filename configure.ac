@@ -1,5 +1,5 @@
 AC_PREREQ([2.69])
-AC_INIT([tarn], [0.5.0], [], [tarn], [])
+AC_INIT([tarn], [0.6.0], [], [tarn], [])
 AC_CONFIG_SRCDIR([src/base/span.h])
 AC_CONFIG_AUX_DIR([build-aux])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects dist-xz no-dist-gzip -Wall])
