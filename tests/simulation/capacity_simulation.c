@@ -4,8 +4,9 @@
  *
  *  1. No approved restart and no plan of the balancer evicts keys, unless it was announced. The
  *     balancer never evicts keys under a volatile policy, and never fills a disk.
- *  2. After a crash, a replica that is too small is promoted only if it has more of the WAL than
- *     the others, or if all are too small. A shard always gets a new primary.
+ *  2. After a crash, keys are evicted only if all replicas are too small. A shard always gets a new
+ *     primary. A small replica that is promoted passes the role on once, unless no larger one
+ *     can take it.
  *  3. Following the printed advice ends each finding: a warning of /health/stoppable, and a plan
  *     that is on hold.
  *
@@ -14,6 +15,7 @@
  * capacity_simulation [--seed N] [--seeds COUNT]
  */
 #include "base/memory.h"
+#include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/safety/member_stop.h"
 #include "tests/simulation/cluster_balancing.h"
 #include "tests/simulation/seeds.h"
@@ -85,7 +87,8 @@ static void pass(struct run *run, uint64_t duration_ms) {
             if (is_member(node)) {
                 memory->usage.used_bytes = 1 + balancing_sum(node, run->balancing->bytes);
             }
-            if (world_may_serve(node) && memory->usage.used_bytes > memory->options.limit_bytes) {
+            if (world_may_serve(node) && !node->server.role.reached.spares_keys &&
+                memory->usage.used_bytes > memory->options.limit_bytes) {
                 evict(run, node);
             }
         }
@@ -204,16 +207,99 @@ static void restart_in_turn(struct run *run) {
 
 static void crash_primary(struct run *run) {
     struct node *primary = any_primary(run);
-    const bool is_idle = world_below(run->world, 3) != 0;
-    run->may_evict = shrink_replicas(run, primary) == NULL || !is_idle;
+    const bool is_idle = world_below(run->world, 3) == 0;
+    struct node *large = shrink_replicas(run, primary);
+    run->may_evict = large == NULL;
     if (is_idle) {
         primary->state_of_disk = MEMBER_DISK_FULL; /* The replicas catch up meanwhile. */
         pass(run, 1000);
         primary->state_of_disk = MEMBER_DISK_WRITES;
+    } else if (large != NULL) {
+        large->server.lags_until = run->world->now_ms + 400 + world_below(run->world, 3000);
+        pass(run, 300);
     }
     world_stop(primary, false);
     primary->down_until = run->world->now_ms + 8000;
     run->totals->crashes++;
+}
+
+static bool is_too_small(const struct node *node) {
+    return node->memory.usage.used_bytes > node->memory.options.limit_bytes;
+}
+
+/* Runs CLUSTER FAILOVER on the replica. */
+static void promote(struct run *run, struct node *node) {
+    run->world->answers[1].is_there = false;
+    member_fail_over(node->member, 1, MEMBER_HAND_OVER, world_clock(node));
+    AWAIT(run, run->world->answers[1].is_there, "a planned failover ends");
+    world_that(run->world, run->world->answers[1].error[0] == '\0', "a replica is promoted");
+}
+
+/* Makes all replicas of the primary too small, and returns one of them. */
+static struct node *shrink_all_replicas(struct run *run, const struct node *primary) {
+    struct node *small = nullptr;
+    for (struct node *node = run->world->nodes; node < run->world->nodes + NODES; node++) {
+        if (is_replica_of(node, primary)) {
+            resize(node, node->memory.usage.used_bytes / 2);
+            small = node;
+        }
+    }
+    pass(run, 2000);
+    return small;
+}
+
+/* Only the primary is large enough, and an operator promotes a replica twice. */
+static struct node *promote_small_replica(struct run *run, const struct node *large) {
+    struct node *small = shrink_all_replicas(run, large);
+    for (int i = 0; i < 2 && run->world->broken == nullptr; i++) {
+        promote(run, small);
+        settle(run);
+        world_that(run->world, world_may_serve(large), "the role returns to the large node");
+    }
+    return small;
+}
+
+/* The large node gives its role up again by itself, as it would with a closed port. */
+static void return_role(struct run *run) {
+    struct node *large = any_primary(run);
+    struct node *small = promote_small_replica(run, large);
+    if (run->world->broken == nullptr) {
+        run->may_evict = true;
+        member_hand_begin(large->member, &small->id);
+        settle(run);
+        world_that(run->world, world_may_serve(small) && !is_too_small(small),
+                   "the role does not go back and forth");
+    }
+}
+
+/* The large node crashes while the role is being passed back to it. */
+static void lose_large_node(struct run *run) {
+    struct node *large = any_primary(run);
+    struct node *small = shrink_all_replicas(run, large);
+    promote(run, small);
+    world_stop(large, false);
+    large->down_until = UINT64_MAX;
+    run->may_evict = true;
+    AWAIT(run, !is_too_small(small), "a small primary evicts when no larger node returns");
+    large->down_until = run->world->now_ms + 1;
+}
+
+/* All nodes of a shard have the same limit, and are just above it. */
+static void promote_in_full_cache(struct run *run) {
+    const struct node *primary = any_primary(run);
+    const uint64_t limit_bytes = primary->memory.usage.used_bytes / 100 * 99;
+    struct node *replica = nullptr;
+    for (struct node *node = run->world->nodes; node < run->world->nodes + NODES; node++) {
+        replica = is_replica_of(node, primary) ? node : replica;
+        if (node == primary || node == replica) {
+            resize(node, limit_bytes);
+        }
+    }
+    run->may_evict = true;
+    promote(run, replica);
+    pass(run, 500);
+    world_that(run->world, world_may_serve(replica) && !replica->server.role.reached.spares_keys,
+               "a full cache goes on evicting");
 }
 
 static bool says(const struct run *run, const char *text) {
@@ -265,8 +351,9 @@ static void overweight(struct run *run) {
 }
 
 static void play(struct run *run) {
-    static void (*const rounds[])(struct run *) = {restart_in_turn, restart_in_turn, crash_primary,
-                                                   overweight};
+    static void (*const rounds[])(struct run *) = {
+        restart_in_turn, restart_in_turn, crash_primary,   crash_primary,
+        overweight,      return_role,     lose_large_node, promote_in_full_cache};
     free_everything(run);
     settle(run);
     for (int i = 0; i < ROUNDS && run->world->broken == NULL; i++) {

@@ -393,3 +393,14 @@ class Scale(Servers):
         self.limit(primary, 4)
         self.scale(pods, "--yes", "--force")
         self.assertEqual(large.info("role"), "master")
+
+    def test_a_forced_drain_leaves_the_slots_on_a_pod_that_is_too_small(self) -> None:
+        self.form(4, replicas=3)
+        primary, = self.primaries()
+        pods = [node for node in self.nodes if node is not primary]
+        self.fill(primary)
+        for pod in pods:
+            self.limit(pod, 0.5)
+        self.scale(pods, "--yes", "--force")
+        self.assertEqual(primary.ask("CONFIG", "GET", "cluster-replica-no-failover")[1], b"yes")
+        self.assertEqual(sorted(pod.info("role") for pod in pods), ["master", "slave", "slave"])

@@ -1,8 +1,10 @@
 """Failovers, /health/stoppable and the balancer in a real cluster whose nodes have unequal memory."""
 
 import os
+import signal
 from contextlib import closing, suppress
 from http.client import HTTPConnection
+from pathlib import Path
 from typing import List, Tuple
 
 import redis
@@ -51,6 +53,12 @@ class UnequalMemory(PeersCase):
         wait_until("the cluster accepts writes", is_serving)
         self.assertEqual(peer.ask("DBSIZE", port=peer.standalone_port), SESSIONS + 1)
 
+    def await_handover(self, small: Peer, large: Peer) -> None:
+        """Waits until the small node has been promoted, and has passed its role on."""
+        log = Path(small.directory + ".log")
+        wait_until("the small node fails over", lambda: "which has enough memory" in log.read_text("utf-8"))
+        wait_until("the large node is the primary", lambda: large.info()["role"] == "master")
+
     def test_a_restart_waits_for_the_replica_that_fits(self) -> None:
         primary, *replicas = self.fill(3, "--write-quorum", "1")
         order = primary.ask("CLUSTER", "NODES")
@@ -67,6 +75,32 @@ class UnequalMemory(PeersCase):
         primary.stop(is_graceful=True)
         self.check_sessions(small)
         self.assertEqual(large.info()["role"], "master")
+
+    def test_a_small_replica_that_wins_the_election_passes_its_role_on(self) -> None:
+        primary, small, large = self.fill(3, "--write-quorum", "2", "--cluster-node-timeout", "3000")
+        small.ask("CONFIG", "SET", "maxmemory", SMALL)
+        assert large.process
+        large.process.send_signal(signal.SIGSTOP)
+        primary.ask("SET", "probe", bytes(32 << 20))    # more than the socket buffers of the stopped replica take
+        primary.ask("SET", "probe", 1)
+        primary.stop()
+        large.process.send_signal(signal.SIGCONT)
+        self.await_handover(small, large)
+        self.check_sessions(small)
+
+    def test_a_small_primary_evicts_only_if_no_replica_can_take_over(self) -> None:
+        large, small, other = self.fill(3)
+        for peer in (small, other):
+            peer.ask("CONFIG", "SET", "maxmemory", SMALL)
+        small.ask("CLUSTER", "FAILOVER")
+        self.await_handover(small, large)
+        self.check_sessions(small)
+        self.await_health()
+        large.ask("CONFIG", "SET", "cluster-replica-no-failover", "yes")
+        wait_until("the option is known", lambda: "nofailover" in small.ask("CLUSTER", "NODES"))
+        small.ask("CLUSTER", "FAILOVER")
+        wait_until("keys are evicted", lambda: small.ask("DBSIZE") < SESSIONS)
+        self.assertEqual(small.info()["role"], "master")
 
     def test_the_balancer_waits_until_the_target_has_enough_memory(self) -> None:
         target, source, *_ = self.fill(6, "--cluster-rebalance", "auto", "--cluster-rebalance-period", "200")

@@ -203,6 +203,7 @@ static void visit_run(void *context) {
     /* Without the mutex: this may take long, and the cluster's thread has heartbeats to send. */
     struct role_outcome outcome = {.is_done = carry_out(role, &visit)};
     set_quorum(role, visit.quorum);
+    role->seat->face.spares_keys = visit.role.spares_keys;
     if (outcome.is_done) {
         cluster_note_slots(role->seat, &role->seat->face.whole);
         cluster_leftovers_follow(role->seat);

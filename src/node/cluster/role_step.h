@@ -49,6 +49,7 @@ struct role {
     enum member_role_kind kind;
     uint64_t epoch;
     bool is_paused;
+    bool spares_keys;
     uint16_t quorum;
     struct raft_id primary; /* that a replica follows */
     char host[MAP_NAME_BYTES];

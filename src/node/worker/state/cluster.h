@@ -23,6 +23,7 @@ struct cluster {
     bool is_primary;    /* of its shard, as the map has it */
     uint32_t quorum;    /* of the cluster's promise: replies wait for so many members at least */
     bool is_released;   /* a former stand-in: the deletion of its copy can get no quorum */
+    bool spares_keys;   /* a new primary evicts nothing while a larger replica may take over */
     bool serves_whole;  /* unsharded databases are served like plain slots */
     bool shares_config; /* cluster-shared-config */
     /* Returns the flags of the option with this name or alias, or 0. Any thread. */

@@ -70,7 +70,8 @@ bool shortage_spares_keys(const struct node *node) {
 
 bool shortage_forbids_eviction(const struct worker *worker) {
     const struct node *node = worker->node;
-    if (node_has_flag(node, NODE_IS_LOADING)) {
+    if (node_has_flag(node, NODE_IS_LOADING) ||
+        (node->cluster != nullptr && node->cluster->spares_keys)) {
         return true;
     }
     const bool may_lead_again = node->cluster != NULL && node_has_flag(node, NODE_IS_CUT_OFF) &&

@@ -40,7 +40,8 @@ bool shortage_spares_keys(const struct node *node);
 
 /* Whether this node must not evict. A replica's primary evicts for both. Evictions are not logged
  * while data is loading, nor while a cluster node has no link to a primary and may become one, and
- * later log records may build on the key. */
+ * later log records may build on the key. A new primary first looks for a replica with more
+ * memory. */
 bool shortage_forbids_eviction(const struct worker *worker);
 
 /* Whether this cluster node follows no primary, but the topology gives it no slots to write to. A

@@ -542,8 +542,7 @@ static bool may_come(struct member *member, uint16_t place) {
     return node->stops_ms == 0 && member_disk_of(node) == MEMBER_DISK_WRITES;
 }
 
-/* When the replica was last seen to load its data, to get its copy, or to catch up. 0: never. */
-static uint64_t progress_ms(const struct member *member, const struct member_node *node) {
+uint64_t member_coming_ms(const struct member *member, const struct member_node *node) {
     if (member_is_silent(member, node, member->timing.silent_ms)) {
         return 0;
     }
@@ -572,7 +571,7 @@ static bool await_successor(struct member *member, const struct member_node *rea
         const struct member_node *node = member_node_at(member, i);
         if (may_come(member, i) &&
             (ready == NULL || member_stop_is_worth_waiting(member, ready, node))) {
-            uint64_t ms = progress_ms(member, node);
+            uint64_t ms = member_coming_ms(member, node);
             last_ms = ms > last_ms ? ms : last_ms;
             is_any_coming = true;
         }
@@ -667,5 +666,6 @@ bool member_handover_settle(struct member *member) {
     bool has_fail_over = fail_over_settle(member);
     bool has_leave = leave_settle(member);
     bool has_relief = relief_settle(member) || switchover_settle(member);
+    has_relief |= member_memory_settle(member);
     return hand_settle(member) || has_fail_over || has_leave || has_relief;
 }

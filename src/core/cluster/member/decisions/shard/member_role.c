@@ -93,6 +93,7 @@ static void role_fill(const struct member *member, struct member_role *role) {
     role->kind = member->role;
     role->epoch = shard->epoch;
     role->is_paused = member->handover->hand.is_active;
+    role->spares_keys = member_spares_keys(member);
     role->quorum = shard->quorum;
     role->is_known = member_may_move(member) && member_is_known(member);
     if (member->role == MEMBER_REPLICA) {

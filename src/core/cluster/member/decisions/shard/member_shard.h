@@ -31,6 +31,18 @@ struct sync_state {
     uint64_t quorum_mark;    /* ... and where the log ended at the next one, 0: not read yet */
 };
 
+/* member_memory.c */
+struct memory_relief {
+    uint64_t epoch;                 /* of the last promotion */
+    uint64_t promoted_ms;           /* 0: this node is not a primary */
+    bool is_over;                   /* this primary no longer spares keys */
+    uint64_t progress_ms;           /* the promotion, or the last progress of a replica that fits */
+    uint64_t retry_ms;              /* no planned failover begins before then */
+    struct raft_id successor_start; /* the target process of the current attempt, or none */
+    struct raft_id avoided_start;   /* the process that last got the role in this way */
+    uint64_t avoided_until_ms;
+};
+
 /* member_handover.c */
 struct handover_state {
     struct member_wish fail_over; /* CLUSTER FAILOVER here */
@@ -47,6 +59,7 @@ struct handover_state {
     uint64_t coming_ms;   /* last progress of a replica that `leave` waits for; 0: none */
     bool is_spared;       /* the leader can go on without this node, which is about to stop */
     uint64_t hand_due_ms; /* the next planned failover to the home site may begin then */
+    struct memory_relief memory;
 };
 
 /* member_step_down.c: this node waits for a primary to hand over. */
@@ -102,6 +115,7 @@ struct mate_peer {
     uint64_t trouble_ms; /* its disk took no writes, last; 0: it always did */
     /* When its CLUSTER FAILOVER stops waiting for a replication link; 0: it is not waiting. */
     uint64_t reconnect_due_ms;
+    uint64_t fits_until_ms; /* until then it counts as having enough memory: member_memory.c */
 };
 
 /* Any node, while this node leads. */
@@ -203,12 +217,22 @@ bool member_hand_to_best(struct member *member, const struct raft_id *asker);
 bool member_can_hand_to(struct member *member, uint16_t place);
 /* Begins a planned failover to the replica. This primary's writes wait from now on. */
 void member_hand_begin(struct member *member, const struct raft_id *to);
+/* Returns when the replica was last seen to load its data, to get a full sync, or to catch up with
+ * this primary. 0: never. */
+uint64_t member_coming_ms(const struct member *member, const struct member_node *node);
 /* Starts member_fail_over(). */
 void member_fail_over_begin(struct member *member, uint64_t ticket, enum member_failover how);
 /* Starts member_leave(). */
 void member_leave_begin(struct member *member, uint64_t ticket, uint64_t timeout_ms);
 /* Implements member_stay(). */
 void member_leave_cancel(struct member *member);
+
+/* ---- member_memory.c ---- */
+
+/* Whether this primary must not evict yet, because a replica with more memory may take over. */
+bool member_spares_keys(const struct member *member);
+/* Needs a place in the topology. Returns true if the role has to be told again. */
+bool member_memory_settle(struct member *member);
 
 /* ---- member_port.c ---- */
 
