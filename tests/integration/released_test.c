@@ -57,6 +57,19 @@ static const struct released {
     {"cb2a7c6/notes", "--appendonly yes --cluster-enabled yes"},
     {"cb2a7c6/compressed", "--appendonly yes --value-compression yes --maxmemory 16mb"},
     {"cb2a7c6/extended", "--appendonly yes"},
+    {"8124e0a/log", "--appendonly yes"},
+    {"8124e0a/log_old", "--appendonly no"},
+    {"8124e0a/flushed", "--appendonly yes"},
+    {"8124e0a/replica", "--appendonly yes"},
+    {"8124e0a/divergence", "--appendonly yes"},
+    {"8124e0a/cluster", "--appendonly yes --cluster-enabled yes"},
+    {"8124e0a/tail", "--appendonly yes"},
+    {"8124e0a/tiered", "--appendonly yes --cold-size-max 64mb --maxmemory 16mb"},
+    {"8124e0a/records", "--appendonly yes --cluster-enabled yes"},
+    {"8124e0a/notes", "--appendonly yes --cluster-enabled yes"},
+    {"8124e0a/compressed", "--appendonly yes --value-compression yes --maxmemory 16mb"},
+    {"8124e0a/extended", "--appendonly yes"},
+    {"8124e0a/shared", "--appendonly yes --dbfilename second.rdb"},
 };
 
 /* The program runs in the build's folder, which may be anywhere. */
@@ -121,6 +134,15 @@ static void expect_backup_time(const struct server *server, redisContext *client
     ck_assert_int_eq(remove(path), 0);
 }
 
+/* Kills the server, and removes its files, whose prefix the harness does not expect. */
+static void end_in_shared_directory(struct server *server) {
+    char command[PATH_BYTES];
+    server_kill(server);
+    snprintf(command, sizeof(command), "rm -r %s/second.*", server->folder);
+    ck_assert_int_eq(system(command), 0); // NOLINT
+    server_remove_folder(server->folder);
+}
+
 /* Opens the fixture, and checks all that it records. */
 static void check(const struct released *folder, const char *workers) {
     struct server server = open_released(folder, workers);
@@ -136,7 +158,11 @@ static void check(const struct released *folder, const char *workers) {
         expect_backup_time(&server, client);
     }
     redisFree(client);
-    server_stop(&server);
+    if (server_has(&server, "second.rdb")) {
+        end_in_shared_directory(&server);
+    } else {
+        server_stop(&server);
+    }
 }
 
 START_TEST(folder_of_a_released_version_opens_whole) {

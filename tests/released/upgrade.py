@@ -1,10 +1,13 @@
 """Upgrades a cluster of OLD to NEW, node by node, while a client writes: utils/upgrade-test.
 
-    upgrade.py OLD NEW    paths of two tarn-servers
+    upgrade.py OLD NEW [--defaults]    paths of two tarn-servers
 
 Half-way, when each shard has a node of either version, replicas take over by hand, a primary is
 killed, a slot moves, and a command that needs what OLD does not know is refused. One node goes back to
 OLD. In the end the command is accepted, and all that was acknowledged is there.
+
+The nodes use write-quorum 2, or with --defaults the default of their version. OLD may then replicate
+asynchronously, so only primaries of NEW are killed.
 """
 
 import os
@@ -21,7 +24,7 @@ from compat.cluster import Cluster, Node
 from compat.resp import Connection, Frame
 from compat.smoke import SmokeError, expect
 
-OPTIONS = "write-quorum 2\ncluster-node-timeout 1000\nenable-debug-command yes\n"
+OPTIONS = "cluster-node-timeout 1000\nenable-debug-command yes\n"
 WRITER_SECONDS_MAX = 300
 VALKEY_LIBRARY = "#!lua name=valkey\nserver.register_function('f', function() return 1 end)"
 # Versions before 0.4.0 lack the global `server`, but can load this library.
@@ -33,9 +36,10 @@ api.register_function('g', function() return pcall(function() return server end)
 class Upgrade:
     """A cluster of three shards, of a primary and a replica each."""
 
-    def __init__(self, cluster: Cluster, new: str) -> None:
+    def __init__(self, cluster: Cluster, new: str, has_quorum: bool) -> None:
         self.cluster = cluster
         self.new = new
+        self.has_quorum = has_quorum
 
     def version(self, node: Node) -> str:
         return "new" if node.server.arguments[0] == self.new else "old"
@@ -64,8 +68,20 @@ class Upgrade:
         compat.wait_until("it is the primary", lambda: self.primary(slot) is new)
         print(f"by hand: {self.version(new)} takes over from {self.version(old)}", flush=True)
 
+    def is_in_sync(self, witness: Node) -> bool:
+        """Whether this node sees every node in the in-sync set of its shard."""
+        connection = Connection(witness.port)
+        reply = connection.command("CLUSTER", "SHARDS")
+        connection.close()
+        return bool(reply.raw.count(b"online") == len(self.cluster.nodes))
+
     def kill(self, slot: int) -> None:
+        """Kills the primary. One that could lose acknowledged writes gets a planned failover instead."""
         killed = self.primary(slot)
+        if not self.has_quorum and self.version(killed) == "old":
+            self.take_over(slot)
+            return
+        compat.wait_until("all replicas are in sync", lambda: self.is_in_sync(killed))
         compat.killed(self.cluster, slot)
         print(f"killed: {self.version(self.primary(slot))} takes over from {self.version(killed)}",
               flush=True)
@@ -133,11 +149,12 @@ def upgrade_all(upgrade: Upgrade, slots: list[int]) -> None:
                       lambda: not upgrade.write_new(slots[2], compat.TAGS[2]).is_error)
     compat.wait_until("the library is accepted",
                       lambda: load_library(upgrade.primary(slots[2]), VALKEY_LIBRARY) == "valkey")
+    upgrade.kill(slots[2])
 
 
-def run(old: str, new: str) -> None:
+def run(old: str, new: str, has_quorum: bool) -> None:
     """Upgrades a cluster beside a writer, and raises SmokeError if the writer misses a key."""
-    with Cluster(old, 1, options=OPTIONS) as cluster:
+    with Cluster(old, 1, options=OPTIONS + ("write-quorum 2\n" if has_quorum else "")) as cluster:
         # A node of the harness has `--appendonly no` on its command line, which overrides OPTIONS.
         for node in cluster.nodes:
             node.server.configure("appendonly", "yes")
@@ -148,7 +165,7 @@ def run(old: str, new: str) -> None:
                  str(cluster.first.port), "--no-streams", *compat.TAGS],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as writer:
             try:
-                upgrade_all(Upgrade(cluster, new), slots)
+                upgrade_all(Upgrade(cluster, new, has_quorum), slots)
                 output = writer.communicate(timeout=WRITER_SECONDS_MAX)[0].decode()
             finally:
                 writer.kill()
@@ -160,10 +177,10 @@ def run(old: str, new: str) -> None:
 
 def main() -> None:
     """Runs one upgrade, which utils/test counts as one check."""
-    if len(sys.argv) != 3:
+    if len(sys.argv) < 3 or sys.argv[3:] not in ([], ["--defaults"]):
         sys.exit(__doc__)
     try:
-        run(sys.argv[1], sys.argv[2])
+        run(sys.argv[1], sys.argv[2], has_quorum="--defaults" not in sys.argv)
     except SmokeError as error:
         sys.exit(f"FAILED: {error}")
     print("upgraded; nothing that was acknowledged is lost")

@@ -1,4 +1,4 @@
-"""Opens the clusters that releases left in tests/released: three peers, a standby node, and overrides."""
+"""Opens the clusters that releases left in tests/released: three peers, a standby node and overrides, or a stand-in."""
 
 import os
 import socket
@@ -28,10 +28,10 @@ def send(peer: Peer, command: str) -> Any:
 class ReleasedSites(PeersCase):
     """`utils/upgrade-test COMMIT --sites` sets OLD_SERVER, which makes this a rolling upgrade under writes."""
 
-    def unpack(self, commit: str) -> None:
+    def unpack(self, commit: str, name: str = "sites") -> None:
         """Creates the peers. Each directory is named after the port that the stored topology has for its node."""
         try_private_loopback()
-        subprocess.run(["tar", "-xzf", RELEASED / commit / "sites.tar.gz", "-C", self.root], check=True)
+        subprocess.run(["tar", "-xzf", RELEASED / commit / f"{name}.tar.gz", "-C", self.root], check=True)
         for config in sorted(Path(self.root).glob("*.conf")):
             peer = Peer(self.root)
             peer.port, peer.directory, peer.config = int(config.stem), str(config.with_suffix("")), str(config)
@@ -47,10 +47,15 @@ class ReleasedSites(PeersCase):
             peer.is_ready() and peer.info().get("tarn_cluster_voters") == "3" for peer in self.peers[:-1]))
         wait_until("the standby node is complete", lambda: self.peers[-1].info().get("tarn_site_candidate") == "1")
 
-    def check_contents(self, commit: str) -> None:
-        """Compares each node with what the released version reported."""
-        for peer, line in zip(self.peers, (RELEASED / commit / "sites.txt").read_text("utf-8").splitlines(), strict=True):
+    def check_digests(self, commit: str, name: str) -> None:
+        """Compares each node's ID and data with what the released version reported."""
+        for peer, line in zip(self.peers, (RELEASED / commit / f"{name}.txt").read_text("utf-8").splitlines(), strict=True):
             self.assertEqual([peer.ask("CLUSTER", "MYID"), peer.ask("DEBUG", "DIGEST")], line.split())
+
+    def check_contents(self, commit: str) -> None:
+        """Checks the data, the overrides and the databases of the fixture "sites"."""
+        self.check_digests(commit, "sites")
+        for peer in self.peers:
             self.assertEqual(peer.ask("AUTH", "app", "app-password"), "OK")
             self.assertEqual(peer.ask("CONFIG", "GET", "maxmemory-policy")[1], "allkeys-adaptive")
             self.assertEqual(len(peer.ask("CLUSTER", "UNSAFE-SCRIPTS")), 1)
@@ -88,3 +93,14 @@ class ReleasedSites(PeersCase):
 
     def test_the_cluster_of_cb2a7c6_keeps_its_state_and_its_purge(self) -> None:
         self.check_release("cb2a7c6", is_full=False)
+
+    def test_the_cluster_of_8124e0a_keeps_its_state(self) -> None:
+        self.check_release("8124e0a", is_full=False)
+
+    def test_a_stand_in_of_version_0_5_is_still_known(self) -> None:
+        self.unpack("8124e0a", "stand_in")
+        for peer in self.peers:
+            peer.start()
+        wait_until("all nodes are in sync", lambda: all(peer.is_ready() for peer in self.peers))
+        self.check_digests("8124e0a", "stand_in")
+        self.assertIn(f"'stand-in', '{self.peers[-1].ask('CLUSTER', 'MYID')}'", str(self.peers[0].ask("CLUSTER", "PLACEMENT")))
