@@ -5,7 +5,6 @@
 
 #include <errno.h>
 
-/* The world's node 0 is of version 0.1.0, which does not tell of its disk; the others do. */
 static bool others_take_over(void) {
     return world_may_serve(&world->nodes[1]) || world_may_serve(&world->nodes[2]);
 }

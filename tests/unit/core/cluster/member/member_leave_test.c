@@ -242,6 +242,7 @@ END_TEST
 /* It tells nobody whether the others can do without them. */
 START_TEST(two_that_stop_one_by_one_leave_a_leader_of_an_older_version_able_to_decide) {
     world_seed = 15;
+    has_old_node = true;
     form_shard_of(3, 1, 1);
     AWAIT(voters_of(&world->nodes[0]) == 3 && world_leader(world) == &world->nodes[0]);
     for (size_t i = 1; i < 3; i++) {
@@ -295,6 +296,7 @@ static void restart_replica_out_of_sync(void) {
 
 /* Time passes, in which node 1 stays at this position of the log, and node 0 serves. */
 static void pass_at_position_ms(size_t position, uint64_t ms) {
+    world->nodes[1].was_wiped = true; /* Its log may get shorter than its watermark. */
     for (uint64_t until = world->now_ms + ms; world->now_ms < until;) {
         world->nodes[1].server.lags_until = until;
         world->nodes[1].server.copy.count = position;

@@ -1575,8 +1575,7 @@ START_TEST(each_node_hears_whose_disk_is_full_or_fails) {
 }
 END_TEST
 
-/* ---- levels of core/store/features.h: node 0 of the world's seed knows none, the others do
- * ---- */
+/* ---- levels of core/store/features.h: node 0 knows none, the others do ---- */
 
 static uint16_t features_of(const struct node *node) {
     return member_features(node->member).used;
@@ -1601,6 +1600,7 @@ static void expect_behind(const struct node *node, const char *names) {
 }
 
 START_TEST(what_is_new_is_written_once_all_nodes_know_it_and_from_then_on) {
+    has_old_node = true;
     form_shard(3, 1);
     want(&world->nodes[1]);
     pass_ms(2000);
@@ -1624,6 +1624,7 @@ END_TEST
 
 /* Whichever of them asks, and whoever is the larger cluster. */
 START_TEST(a_node_that_does_not_know_what_a_cluster_writes_stays_out_until_it_is_upgraded) {
+    has_old_node = true;
     begin(3, 1);
     struct node *old = &world->nodes[0];
     struct node *one = &world->nodes[1];
@@ -1671,6 +1672,7 @@ START_TEST(a_joining_node_cannot_raise_the_level_above_what_a_member_knows) {
 END_TEST
 
 START_TEST(a_cluster_that_is_merged_brings_what_it_writes_along) {
+    has_old_node = true;
     begin(4, 1);
     upgrade(&world->nodes[0]);
     pass_ms(1000);

@@ -11,8 +11,8 @@
 #define LIMIT_MS 30000
 
 static struct world *world; /* of the test that runs */
-/* With an odd one, node 0 is of version 0.1.0. */
 static uint64_t world_seed = 7;
+static bool has_old_node; /* until end(): node 0 has the level of version 0.1.0 */
 
 /* On so many hosts, which are in no zone; 0: each node on its own. */
 static inline void begin_on(size_t hosts, size_t count, uint16_t quorum) {
@@ -22,6 +22,9 @@ static inline void begin_on(size_t hosts, size_t count, uint16_t quorum) {
     world->network.keeps_order = true; /* as links do */
     world->quorum = quorum;
     world->voters = 3;
+    if (has_old_node) {
+        world->nodes[0].features = 0;
+    }
     for (size_t i = 0; i < count; i++) {
         world_start(&world->nodes[i]);
     }
@@ -34,6 +37,7 @@ static inline void begin(size_t count, uint16_t quorum) {
 static inline void end(void) {
     ck_assert_msg(world->broken == NULL, "%s", world->broken);
     world_free(world);
+    has_old_node = false;
 }
 
 static inline void pass_ms(uint64_t ms) {
