@@ -66,7 +66,8 @@ class Arrangement:
 ALONE = Arrangement("alone")
 REPLICA = Arrangement("replica", shards=1, has_replica=True)
 WHOLE = Arrangement("whole", shards=3, database=9)
-SPREAD = Arrangement("spread", shards=3)
+# The option lets scripts use every slot of their shard, so that more of them can be compared.
+SPREAD = Arrangement("spread", shards=3, options=("--cluster-allow-cross-slot", "yes"))
 UNSHARDED = Arrangement("unsharded", shards=3, options=("--cluster-sharded-databases", "1"))
 ARRANGEMENTS = {arrangement.name: arrangement for arrangement in (ALONE, REPLICA, WHOLE, SPREAD, UNSHARDED)}
 

@@ -173,13 +173,13 @@ static void check_undeclared_keys(struct scene *scene) {
 
 /* A part with such a script keeps its shard's slots and keys in place, but lets others use them. */
 static void check_reservation(struct scene *scene) {
-    prepare(scene, scene->client, "INCR $D\nEVAL " TRANSFER " 1 $P $Q\n");
+    prepare(scene, scene->client, "INCR $D\nEVAL " TRANSFER " 1 $P {$P}target\n");
     ask(scene, scene->other, "INCR $Q", ":1");
     const char *removal =
         scene->preparer == scene->nodes ? "CLUSTER DELSLOTS 1" : "CLUSTER DELSLOTS 9000";
     ck_assert_ptr_nonnull(strstr(node_ask(scene->preparer, removal).bytes, "is locked"));
     commit(scene, "[:1 :1]");
-    ask(scene, scene->other, "MGET $P $Q", "[-1 2]");
+    ask(scene, scene->other, "MGET $P {$P}target $Q", "[-1 1 1]");
 }
 
 /* Commands that use a locked key without naming it first all wait for the lock. */
@@ -208,7 +208,7 @@ static void check_contention(struct scene *scene) {
         "EVAL " TRANSFER " 1 $P $Q",
         "MULTI\nDECR $D\nINCR $Q\nEXEC",
         "MULTI\nDECR $P\nINCR $P\nEVAL " TRANSFER " 1 $P $Q\nEXEC",
-        "MULTI\nINCR $D\nEVAL " TRANSFER " 1 $Q $P\nEXEC",
+        "MULTI\nINCR $D\nINCR $P\nEVAL " TRANSFER " 1 $Q {$Q}target\nEXEC",
         "MULTI\nDECR $Q\nINCR $D\nEXEC",
         "MGET $D $Q",
     };
@@ -373,10 +373,10 @@ static void check_kill(struct scene *scene) {
  * killed. */
 static void check_restart(struct scene *scene) {
     redisContext *limited = standalone_connect(&scene->nodes[2]);
-    ask(scene, limited, "ACL SETUSER limited on >word ~$D ~$P +@all (~$Q +incr)", "+OK");
+    ask(scene, limited, "ACL SETUSER limited on >word ~$D ~$P +@all (~{$P}q +incr)", "+OK");
     ask(scene, limited, "AUTH limited word", "+OK");
     send_exec(scene, limited,
-              "INCR $D\nEVAL \"redis.call('incr', '$Q') redis.pcall('del', '$Q') " ENDLESS
+              "INCR $D\nEVAL \"redis.call('incr', '{$P}q') redis.pcall('del', '{$P}q') " ENDLESS
               "\" 1 $P\n");
     server_expect_log(scene->preparer, "stop it with SCRIPT KILL");
     server_kill(scene->preparer);
@@ -385,7 +385,7 @@ static void check_restart(struct scene *scene) {
     server_resume(scene->decider);
     kill_on(scene, scene->preparer, "SCRIPT KILL");
     expect_soon(scene->other, "[1 1 1]",
-                text_of("MGET %c %c %c", scene->keys[0], scene->keys[1], scene->keys[2]).bytes);
+                text_of("MGET %c %c {%c}q", scene->keys[0], scene->keys[1], scene->keys[1]).bytes);
     redisFree(limited);
 }
 
@@ -397,8 +397,10 @@ START_TEST(nothing_runs_halfway) {
         check_contention,   check_migrate,      check_pending_mark,
         check_waiting_mark, check_kill,         check_restart,
     };
-    struct scene scene = {.options = text_of("%s --appendonly yes --busy-reply-threshold 20",
-                                             patient_options(server_worker_options[_i]).bytes)};
+    struct scene scene = {
+        .options =
+            text_of("%s --appendonly yes --busy-reply-threshold 20 --cluster-allow-cross-slot yes",
+                    patient_options(server_worker_options[_i]).bytes)};
     struct server *nodes = scene.nodes;
     faces_start(nodes, UNIT_COUNT(scene.nodes), scene.options.bytes);
     nodes_meet(nodes, UNIT_COUNT(scene.nodes));

@@ -143,7 +143,10 @@ static void check_crossing(const struct server nodes[2]) {
     EXPECT(client, "+QUEUED", "MGET {b} {a}");
     EXPECT(client, "+QUEUED", "SELECT 0");
     EXPECT(client, "[2 +OK [3 1] +OK]", "EXEC");
-    EXPECT(client, "3", "EVAL redis.call('select',2);return(redis.call('get','{b}')) 1 {a}");
+    EXPECT(client, "3", "EVAL redis.call('select',2);return(redis.call('get','{b}')) 0");
+    /* Only chance has put this script's key on the shard of the unsharded databases. */
+    EXPECT_PART(client, "-CROSSSLOT",
+                "EVAL redis.call('select',2);return(redis.call('get','{b}')) 1 {a}");
     EXPECT(client, ":1", "COPY {d} {b}copy DB 2");
     EXPECT(client, ":2", "RPUSH {d}list 2 1");
     EXPECT(client, "[nil nil]", "SORT {d}list GET {a}*");

@@ -306,6 +306,7 @@ static long read_number(redisContext *client) {
 static void check_freshness(void) {
     redisContext *client = connect_readonly(3);
     redisContext *writer = standalone_connect(&nodes[0]);
+    set_everywhere("CONFIG SET cluster-allow-cross-slot yes"); /* for the script's undeclared key */
     EXPECT(writer, "+OK", "MSET {a}n 0 {b}n 0");
     await_readers(client, "MGET {a}n {b}n\n", "[0 0]", ON(3) | ON(4));
     for (long round = 1; round <= 60; round++) {

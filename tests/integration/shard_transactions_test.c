@@ -305,6 +305,51 @@ static void check_scripts(const struct scene *scene) {
                 "[:1 :2]");
 }
 
+/* Both take an element, and file it under a second key. Only the first shows that key's name. */
+#define FILE_JOB "\"local id = redis.call('lpop', KEYS[1]) redis.call('set', ARGV[1] .. id, 1)\""
+#define FILE_BY_CALL "\"redis.call('lpop', KEYS[1]) return redis.call(unpack(ARGV))\""
+
+/* A script fails alike whether its other slot is on its own shard ("f") or not ("a"), and changes
+ * nothing if the failure can be foreseen. */
+static void check_script_slots(const struct scene *scene) {
+    redisContext *client = scene->client;
+    EXPECT(client, ":3", "RPUSH b 1 2 3");
+    for (const char *other = "fa"; *other != '\0'; other++) {
+        static const char *const requests[] = {
+            "EVAL " INCREMENT " 2 {b}n %c\n",
+            "EVAL " FILE_JOB " 1 b {%c}:\n",
+            "EVAL " FILE_JOB " 1 b %c:\n",
+            "EVAL \"redis.call('lpop', KEYS[1]) redis.call('keys', '%c*')\" 1 b\n",
+            "EVAL_RO \"return redis.call(unpack(ARGV))\" 1 b get %c\n",
+            "EVAL \"return redis.call('set', ARGV[1], 1)\" 0 %c\n",
+        };
+        for (size_t i = 0; i < UNIT_COUNT(requests); i++) {
+            const char *mark = strstr(requests[i], "%c");
+            const struct reply_text request =
+                text_of("%.*s%c%s", (int)(mark - requests[i]), requests[i], *other, mark + 2);
+            pipeline_send(client, request.bytes);
+            expect_next_part(client, "-CROSSSLOT");
+            exec_expect(client, text_of("SET %c 1\n%s", *other, request.bytes).bytes,
+                        "because of: CROSSSLOT");
+        }
+        exec_expect(client, text_of("SET %c 1\nEVAL " FILE_BY_CALL " 1 b ping\n", *other).bytes,
+                    "because of: CROSSSLOT A script that may use undeclared keys");
+        exec_expect(client, text_of("SET %c 1\nEVALSHA %040d 1 b\n", *other, 0).bytes,
+                    "because of: NOSCRIPT");
+        EXPECT(client, "+OK", text_of("WATCH %c", *other).bytes);
+        exec_expect(client, "EVAL " FILE_BY_CALL " 1 b ping\n", "because of: CROSSSLOT");
+    }
+    pipeline_expect(client, "DBSIZE\nLLEN b\n", ":1 :3");
+    exec_expect(client, "INCR {b}n\nEVAL " FILE_BY_CALL " 1 b incr {b}n\n", "[:1 :2]");
+    exec_expect(client, "INCR a\nEVAL " FILE_JOB " 1 b {b}:\n", "[:1 nil]");
+    exec_expect(client, "INCR c\nSELECT 1\nEVAL " FILE_BY_CALL " 1 b incr f\nSELECT 0\n",
+                "[:1 +OK :1 +OK]");
+    tell_all(scene, "CONFIG SET cluster-allow-cross-slot yes");
+    exec_expect(client, "EVAL " INCREMENT " 2 f b\nEVAL " FILE_BY_CALL " 1 b incr f\n", "[:1 :2]");
+    exec_expect(client, "INCR a\nEVAL " FILE_BY_CALL " 1 b incr f\n", "because of: CROSSSLOT");
+    tell_all(scene, "CONFIG SET cluster-allow-cross-slot no");
+}
+
 /* A user needs the rights for the request that it sends, and for no other command. */
 static void check_limited_user(const struct scene *scene) {
     tell_all(scene, "ACL SETUSER limited on >word ~a ~b +mset +rename +multi +exec +incr +eval");
@@ -403,13 +448,28 @@ static void check_stale_front(const struct scene *scene) {
 
 START_TEST(requests_over_shards_get_the_replies_of_one_server) {
     static void (*const checks[])(const struct scene *scene) = {
-        check_cut_commands,     check_multi,           check_watch,
-        check_flushes,          check_refusal,         check_carried_keys,
-        check_carried_elements, check_copy_limit,      check_waiting_pops,
-        check_rival_pops,       check_waiting_streams, check_waiting_at_owner,
-        check_scripts,          check_limited_user,    check_tracking,
-        check_key_events,       check_keys_in_the_way, check_frozen_rival,
-        check_tracked_carrying, check_push_order,      check_stale_front,
+        check_cut_commands,
+        check_multi,
+        check_watch,
+        check_flushes,
+        check_refusal,
+        check_carried_keys,
+        check_carried_elements,
+        check_copy_limit,
+        check_waiting_pops,
+        check_rival_pops,
+        check_waiting_streams,
+        check_waiting_at_owner,
+        check_scripts,
+        check_script_slots,
+        check_limited_user,
+        check_tracking,
+        check_key_events,
+        check_keys_in_the_way,
+        check_frozen_rival,
+        check_tracked_carrying,
+        check_push_order,
+        check_stale_front,
     };
     struct scene scene;
     const struct reply_text options =

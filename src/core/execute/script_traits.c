@@ -1,14 +1,16 @@
-/* The analysis works on tokens, and does not parse Lua. It has two passes:
+/* The analysis works on tokens, and does not parse Lua. It has three passes:
  *
  *  1. find_roles() gives a role to each name that matters, such as a variable that holds KEYS[1].
- *  2. check_use() examines every other occurrence of these names. It inspects the arguments of
- *     redis.call(), and assumes the worst if a name is reassigned or used in an unknown way.
+ *  2. find_bindings() finds the variables whose value follows from the script's arguments.
+ *  3. check_use() examines every other occurrence of a name with a role. It inspects the arguments
+ *     of redis.call(), and assumes the worst if a name is reassigned or used in an unknown way.
  *
  * A parameter named `at` is an index into analysis.tokens.
  */
 #include "core/execute/script_traits.h"
 
 #include "base/buffer.h"
+#include "base/numbers.h"
 #include "core/execute/lua_scopes.h"
 #include "core/execute/lua_tokens.h"
 #include "core/store/features.h"
@@ -31,7 +33,16 @@ struct token {
     enum token_kind kind;
     size_t next;      /* index of the next token; after an opening bracket, skips its contents */
     bool is_declared; /* `local`, `for` or `function` introduces this name here */
-    bool is_accepted; /* pass 1 has understood this occurrence, so pass 2 skips it */
+    bool is_accepted; /* pass 1 has understood this occurrence, so pass 3 skips it */
+};
+
+/* Further variables count as unknown in templates. */
+constexpr size_t BINDINGS_MAX = 32;
+
+/* A variable that is bound once, to a string whose beginning is known. */
+struct binding {
+    struct span name;
+    struct key_template value;
 };
 
 struct analysis {
@@ -45,6 +56,14 @@ struct analysis {
     /* A key that looks derived may be any key: its variable is reassigned or declared again, or a
      * metatable may redefine the operator `..`. */
     bool changes_derived;
+    bool has_other_keys;  /* a key argument is neither declared nor derived */
+    size_t registrations; /* occurrences of redis.register_function */
+    size_t keys_at;       /* the first parameter of a registered function, or 0 */
+    /* The names of KEYS and ARGV. A name is empty if the script may change that table. */
+    struct span keys_name;
+    struct span args_name;
+    struct binding bindings[BINDINGS_MAX];
+    size_t bindings_count;
 };
 
 /* ---- tokens: these functions accept an index that is out of range ---- */
@@ -232,6 +251,7 @@ static void read_function(struct analysis *self, size_t name) {
     if (role_at(self, name) == ROLE_CALLBACK && is(self, open, "(")) {
         bind_name(self, name, ROLE_CALLBACK);
         bind_name(self, open + 1, ROLE_KEYS);
+        self->keys_at = open + 1;
     }
     while (is_any(self, open, ".:")) {
         open += 2;
@@ -255,6 +275,7 @@ static void read_registration(struct analysis *self, size_t open) {
     }
     if (is(self, callback, "function")) {
         bind_name(self, callback + 2, ROLE_KEYS);
+        self->keys_at = callback + 2;
     } else if (ends_expression(self, callback + 1)) {
         bind_name(self, callback, ROLE_CALLBACK);
     }
@@ -275,6 +296,7 @@ static void find_roles(struct analysis *self) {
     }
     for (size_t at = 0; at < self->count; at++) {
         if (is(self, at, "register_function") && is_redis(self, at - 2)) {
+            self->registrations++;
             read_registration(self, at + 1);
         }
     }
@@ -287,6 +309,138 @@ static void find_roles(struct analysis *self) {
             read_function(self, at + 1);
         }
     }
+}
+
+/* ---- templates ---- */
+
+/* Whether this occurrence of KEYS or ARGV only reads the table. Passing the table to an unknown
+ * function, or storing it in a variable, could change its contents. */
+static bool only_reads_table(const struct analysis *self, size_t at) {
+    if (is(self, at + 1, "[")) {
+        return !is_assigned(self, skip(self, at + 1));
+    }
+    return is(self, at - 1, "#") || (is(self, at - 1, "(") && role_at(self, at - 2) == ROLE_READER);
+}
+
+/* Whether a variable keeps its first value. `declared` is its declaration, or 0 for a global. */
+static bool is_constant(const struct analysis *self, struct span name, size_t declared,
+                        bool is_table) {
+    for (size_t at = 0; at < self->count; at++) {
+        const struct token *token = &self->tokens[at];
+        if (token->kind == TOKEN_WORD && (at != declared || declared == 0) &&
+            span_equal(token->text, name) && !is_any(self, at - 1, ".:") &&
+            (token->is_declared ||
+             (is_table ? !only_reads_table(self, at) : is_assigned(self, at + 1)))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Appends the operand between the tokens `at` and `end`. */
+static void add_operand(const struct analysis *self, size_t at, size_t end,
+                        struct key_template *template) {
+    const struct span text = self->tokens[at].text;
+    const bool is_word = kind_at(self, at) == TOKEN_WORD;
+    const bool is_keys = is_word && span_equal(text, self->keys_name);
+    uint64_t index = 0;
+    if (kind_at(self, at) == TOKEN_STRING && end == at + 1) {
+        key_template_add_text(template, text);
+        return;
+    }
+    if ((is_keys || (is_word && span_equal(text, self->args_name))) && end == at + 4 &&
+        is(self, at + 1, "[") && kind_at(self, at + 2) == TOKEN_WORD &&
+        number_parse_unsigned(self->tokens[at + 2].text, &index)) {
+        key_template_add_element(template, is_keys ? SCRIPT_TABLE_KEYS : SCRIPT_TABLE_ARGV, index);
+        return;
+    }
+    for (size_t i = 0; is_word && end == at + 1 && i < self->bindings_count; i++) {
+        if (span_equal(self->bindings[i].name, text)) {
+            key_template_add(template, &self->bindings[i].value);
+            return;
+        }
+    }
+    template->has_unknown_rest = true;
+}
+
+/* Reads the concatenation that begins at *at, and advances *at to the token after it. Returns false
+ * if the expression has any other operator. */
+[[nodiscard]] static bool read_template(const struct analysis *self, size_t *at,
+                                        struct key_template *template) {
+    *template = (struct key_template){};
+    for (;; (*at)++) {
+        if (*at >= self->count || (kind_at(self, *at) == TOKEN_SYMBOL && !is(self, *at, "("))) {
+            return false;
+        }
+        const size_t end = skip_operand(self, *at);
+        add_operand(self, *at, end, template);
+        *at = end;
+        if (!is(self, *at, "..")) {
+            return ends_expression(self, *at);
+        }
+    }
+}
+
+/* Records the bindings in `local a, b = ...`. `name` is the token `a`. */
+static void read_bindings(struct analysis *self, size_t name) {
+    const size_t end = declare(self, name);
+    for (size_t value = end + 1;
+         name < end && is(self, end, "=") && is_any(self, value - 1, "=,") &&
+         self->bindings_count < BINDINGS_MAX;
+         name += 2, value++) {
+        struct binding binding = {.name = self->tokens[name].text};
+        if (!read_template(self, &value, &binding.value)) {
+            return;
+        }
+        if (binding.value.length > 0 && is_constant(self, binding.name, name, false)) {
+            self->bindings[self->bindings_count++] = binding;
+        }
+    }
+}
+
+/* Returns the name of KEYS or ARGV if the table is constant, or else an empty span. `parameter` is
+ * the token that a library's function has in its place. */
+static struct span table_name(const struct analysis *self, const char *global, size_t parameter) {
+    const bool is_library = self->registrations > 0;
+    if (is_library &&
+        (kind_at(self, parameter) != TOKEN_WORD || !is_any(self, parameter - 1, "(,"))) {
+        return span_of_string("");
+    }
+    const struct span name = is_library ? self->tokens[parameter].text : span_of_string(global);
+    return is_constant(self, name, is_library ? parameter : 0, true) ? name : span_of_string("");
+}
+
+/* Pass 2: finds the constant tables and variables. */
+static void find_bindings(struct analysis *self) {
+    self->traits.has_several_functions =
+        self->registrations > 1 || (self->registrations == 1 && self->keys_at == 0);
+    self->keys_name = table_name(self, "KEYS", self->keys_at);
+    self->args_name = table_name(self, "ARGV", self->keys_at + 2);
+    for (size_t at = 0; at < self->count; at++) {
+        if (is(self, at, "local")) {
+            read_bindings(self, at + 1);
+        }
+    }
+}
+
+/* Adds the template of the key argument that begins at this token, unless it is a duplicate.
+ * Returns false if the key has none, or if it does not fit. */
+[[nodiscard]] static bool add_template(struct analysis *self, size_t at) {
+    struct script_traits *traits = &self->traits;
+    struct key_template template;
+    if (!read_template(self, &at, &template) || template.length == 0) {
+        return false;
+    }
+    for (size_t i = 0; i < traits->templates_count; i++) {
+        if (memcmp(&traits->templates[i], &template, sizeof(template)) == 0) {
+            return true;
+        }
+    }
+    if (traits->templates_count == SCRIPT_TRAITS_TEMPLATES_MAX) {
+        return false;
+    }
+    traits->templates[traits->templates_count++] = template;
+    return true;
 }
 
 /* ---- calls ---- */
@@ -307,7 +461,20 @@ static bool may_be_key(const struct command *row, int position, bool or_later) {
     return may_be;
 }
 
-/* Sets has_undeclared_keys and has_derived_keys for the key arguments of one redis.call(). `open`
+/* Whether the command always takes a key at this argument position, if it has such an argument. */
+static bool is_key(const struct command *row, int position) {
+    bool is_found = false;
+    for (size_t i = 0; i < COMMAND_KEY_SPECS_MAX && row->keys[i].flags != 0; i++) {
+        const struct key_spec *spec = &row->keys[i];
+        const int offset = position - spec->begin;
+        const int last = spec->last < -1 ? 0 : spec->last;
+        is_found |= spec->keyword == NULL && spec->step > 0 && (spec->flags & KEY_NOT_KEY) == 0 &&
+                    offset >= 0 && offset % spec->step == 0 && (last == -1 || offset <= last);
+    }
+    return is_found && row->find_keys == NULL;
+}
+
+/* Classifies the key arguments of one redis.call(), and adds their templates. `open`
  * is the call's opening parenthesis. */
 static void check_keys(struct analysis *self, const struct command *row, size_t open) {
     const size_t close = skip(self, open) - 1;
@@ -324,8 +491,10 @@ static void check_keys(struct analysis *self, const struct command *row, size_t 
         if (may_be_key(row, position, !is_single) && !reads_keys(self, first, "unpack")) {
             size_t ignored;
             const enum role role = key_role_at(self, first, &ignored);
-            self->traits.has_undeclared_keys |= role == ROLE_NONE;
+            self->has_other_keys |= role == ROLE_NONE;
             self->traits.has_derived_keys |= role == ROLE_DERIVED;
+            self->traits.lacks_templates |=
+                role != ROLE_KEY && !(is_key(row, position) && add_template(self, first));
         }
         first = end + 1;
     }
@@ -349,19 +518,12 @@ static void check_call(struct analysis *self, size_t open) {
     self->traits.has_undeclared_keys |= (writes && row->keys[0].flags == 0) ||
                                         row->reads_any_key != NULL || row->databases.first != 0;
     self->traits.has_effects |= (row->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
+    self->traits.scans_keyspace |= row->keys[0].flags == 0 && row->databases.first == 0 &&
+                                   (row->categories & (CATEGORY_KEYSPACE | CATEGORY_SEARCH)) != 0;
     check_keys(self, row, open);
 }
 
-/* Whether this occurrence of KEYS only reads the table. Passing the table to an unknown function,
- * or storing it in a variable, could change its contents. */
-static bool only_reads_table(const struct analysis *self, size_t at) {
-    if (is(self, at + 1, "[")) {
-        return !is_assigned(self, skip(self, at + 1));
-    }
-    return is(self, at - 1, "#") || (is(self, at - 1, "(") && role_at(self, at - 2) == ROLE_READER);
-}
-
-/* Pass 2: updates the traits for one occurrence of a name that has a role. */
+/* Pass 3: updates the traits for one occurrence of a name that has a role. */
 static void check_use(struct analysis *self, size_t at, enum role role) {
     if (role == ROLE_ESCAPE || (role == ROLE_REDIS && !is(self, at + 1, "."))) {
         script_traits_add_unknown(&self->traits);
@@ -382,6 +544,7 @@ static void check_use(struct analysis *self, size_t at, enum role role) {
 void script_traits_add_unknown(struct script_traits *traits) {
     traits->has_unknown_commands = true;
     traits->has_undeclared_keys = true;
+    traits->lacks_templates = true;
     traits->has_effects = true;
     traits->adds_data = true;
     traits->flags |= COMMAND_WRITE | COMMAND_DENY_OOM;
@@ -395,6 +558,7 @@ void script_traits_add_word(struct script_traits *traits, const struct command_t
         const struct command *row = entry->command;
         traits->leaves_database |=
             row->databases.first != 0 || (row->rules & RULE_FLUSHES_ALL) != 0;
+        traits->has_search |= (row->categories & CATEGORY_SEARCH) != 0;
         level = row->databases.is_selected ? FEATURES_ONE_SERVER : row->features;
     } else if (span_is(word, "idmp") || span_is(word, "idmpauto")) {
         level = FEATURES_STREAMS_8_8; /* Options of XADD. */
@@ -416,6 +580,7 @@ struct script_traits script_traits_of(const struct command_table *commands, stru
     while ((token.kind = lua_tokens_take(&source, &token.text)) != TOKEN_END) {
         if (token.kind == TOKEN_STRING) {
             script_traits_add_word(&self.traits, commands, token.text);
+            self.traits.builds_tags |= memchr(token.text.bytes, '{', token.text.length) != NULL;
         }
         if (self.count++ < SCRIPT_TRAITS_TOKENS_MAX) {
             buffer_append(&tokens, &token, sizeof(token));
@@ -428,6 +593,7 @@ struct script_traits script_traits_of(const struct command_table *commands, stru
     self.tokens = (void *)tokens.bytes;
     match_brackets(&self);
     find_roles(&self);
+    find_bindings(&self);
     for (size_t at = 0; at < self.count; at++) {
         const enum role role = role_at(&self, at);
         if (role != ROLE_NONE && !self.tokens[at].is_accepted) {
@@ -436,6 +602,8 @@ struct script_traits script_traits_of(const struct command_table *commands, stru
         self.changes_derived |= is(&self, at, "setmetatable");
     }
     self.traits.has_undeclared_keys |= self.changes_derived && self.traits.has_derived_keys;
+    self.traits.lacks_templates |= self.traits.has_undeclared_keys;
+    self.traits.has_undeclared_keys |= self.has_other_keys;
     buffer_free(&tokens);
     return self.traits;
 }

@@ -110,14 +110,16 @@ static void report(struct crossing *crossing, uint32_t index, enum coordinator_e
                     &crossing->connection->home->forwarding->departing);
 }
 
-/* Keeps the first error of a shard. CROSSSLOT is none: the shard has another map than the front. */
+/* Keeps the first error of a shard. A bare CROSSSLOT is none: the shard has another map than the
+ * front. */
 static void note_error(struct crossing *crossing, struct span reply) {
     struct span text = span_of(reply.bytes + 1, reply.length < 3 ? 0 : reply.length - 3);
     const struct span wrapping = span_of_string(TRANSACTION_REFUSED);
+    const bool has_other_map = span_starts_with(text, span_of_string("CROSSSLOT"));
     if (span_starts_with(text, wrapping)) {
         text = span_of(text.bytes + wrapping.length, text.length - wrapping.length);
     }
-    if (crossing->error.length == 0 && !span_starts_with(text, span_of_string("CROSSSLOT"))) {
+    if (crossing->error.length == 0 && !has_other_map) {
         /* The wrapping has taken the code ERR away. */
         const bool has_code = text.length > 1 && text.bytes[1] >= 'A' && text.bytes[1] <= 'Z';
         buffer_format(&crossing->error, "%s%.*s%c", has_code ? "" : "ERR ", (int)text.length,

@@ -1,6 +1,7 @@
 #include "node/transactions/plan.h"
 
 #include "base/memory.h"
+#include "core/execute/script_reach.h"
 #include "node/forwarding/inlet.h"
 #include "node/worker/admission/route.h"
 #include "node/worker/admission/slot_admission.h"
@@ -8,9 +9,6 @@
 #include "node/worker/request/databases.h"
 #include "node/worker/request/script_evidence.h"
 
-#define SCRIPT_CROSSES_SHARDS                                                                      \
-    "CROSSSLOT The keys of the script belong to different shards. Give them a common hash tag, "   \
-    "or use an unsharded database"
 #define NEEDS_ONE_SHARD                                                                            \
     "CROSSSLOT This command requires all keys of its databases to be on one shard. Use it with "   \
     "unsharded databases"
@@ -337,7 +335,7 @@ static void cut_over_shards(struct plan *plan, struct plan_command *planned) {
     const struct command *row = command->command->command;
     const struct cut *cut = cut_of(row);
     if (cut == NULL && (row->rules & RULE_RUNS_SCRIPT) != 0) {
-        plan->error = SCRIPT_CROSSES_SHARDS;
+        plan->error = SCRIPT_DECLARES_SLOTS;
         script_evidence_record_refusal(plan->connection->home, plan->connection, planned->database,
                                        command);
     } else if (cut == NULL &&

@@ -429,6 +429,20 @@ static enum admission for_slots(const struct applicant *applicant) {
     return of_refusal == ADMISSION_GRANTED ? ADMISSION_REFUSED : of_refusal;
 }
 
+/* Refuses a script, or a transaction with one, that sharding could stop halfway. */
+static enum admission for_script_reach(const struct applicant *applicant) {
+    const struct request *request = applicant->request;
+    const char *error =
+        request->is_for_node || applicant->connection->plan.wait != NULL
+            ? nullptr
+            : cluster_refuses_scripts_of(applicant->worker, applicant->connection, request);
+    if (LIKELY(error == nullptr)) {
+        return ADMISSION_GRANTED;
+    }
+    refusal_reply(applicant->worker, applicant->connection, request->command, error);
+    return ADMISSION_REFUSED;
+}
+
 /* ---- feature levels ---- */
 
 /* Admits a request by the feature level and the databases that it needs. */
@@ -969,6 +983,7 @@ static const struct row {
     {for_entry_pause,     ACTIVE_PAUSE,                    CLIENT},
     {for_moves,           ACTIVE_MOVES,                    CLIENT | WOKEN},
     {for_slots,           ACTIVE_SLOTS,                    CLIENT},
+    {for_script_reach,    ACTIVE_SLOTS,                    REQUEST},
     {for_pins,            ACTIVE_COMMAND | ACTIVE_PINS,    CLIENT | WOKEN},
     /* The state of the node. */
     {for_pause,           ACTIVE_PAUSE,                    CLIENT | WOKEN | FORWARDED},

@@ -12,6 +12,7 @@
 #include "node/worker/request/databases.h"
 #include "node/worker/request/script_evidence.h"
 #include "node/worker/request/script_footprint.h"
+#include "node/worker/request/script_needs.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/progress.h"
 #include "node/worker/state/read_leases.h"
@@ -55,8 +56,9 @@ struct inquiry {
     bool fills_whole;              /* a whole database may get a new key */
     bool changes_database;         /* MOVE or COPY takes a key to another database */
     bool search_spans_shards;      /* an FT command cannot run on this shard alone */
-    bool has_waited;               /* it was admitted before, and is blocked since */
-    uint32_t names;                /* keys and sharded channels */
+    bool queues_keyless; /* a queued script, or a command on a whole database, names no slot */
+    bool has_waited;     /* it was admitted before, and is blocked since */
+    uint32_t names;      /* keys and sharded channels */
     struct span first_name;
     bool has_other_name; /* than the first */
     unsigned lacks;      /* enum privilege: a command that names slots does not have these */
@@ -398,8 +400,11 @@ static void look_at_all(struct inquiry *inquiry) {
         const uint32_t names = inquiry->names;
         inquiry->database = walk.database;
         look_at_command(inquiry, walk.command);
-        inquiry->lacks |=
-            inquiry->names == names ? 0 : ~privileges_of(walk.command->command->command);
+        const struct command *row = walk.command->command->command;
+        inquiry->queues_keyless |=
+            inquiry->names == names &&
+            ((row->rules & RULE_RUNS_SCRIPT) != 0 || needs_whole_database(row));
+        inquiry->lacks |= inquiry->names == names ? 0 : ~privileges_of(row);
     }
     if (inquiry->connection->transaction != NULL) {
         inquiry->database = databases_of_queue(inquiry->connection);
@@ -659,23 +664,63 @@ bool cluster_lost_watched_key(const struct worker *worker, const struct connecti
                        watched->key, worker->now_ms));
 }
 
+/* ---- requests with scripts: core/execute/script_reach.h ---- */
+
+/* Whether the client sees one server, and more than one shard owns slots. */
+static bool sees_shards_as_one(const struct cluster *cluster, const struct connection *connection) {
+    const struct map *map = cluster->map;
+    const uint16_t anchor = map->slots[SLOT_ANCHOR].owner;
+    return connection_sees_one_server(connection) &&
+           (anchor == MAP_NOBODY || map->shards[anchor].slots != map->slots_owned);
+}
+
+/* Whether the queue of this EXEC and its watched keys need more than one slot. */
+static bool queues_several_slots(const struct worker *worker, const struct connection *connection,
+                                 const struct request *request) {
+    const struct transaction *transaction = connection->transaction;
+    const struct queued_command command = request_command(connection, request);
+    struct inquiry inquiry = inquiry_of(worker, connection, &command);
+    look_at_all(&inquiry);
+    if (inquiry.queues_keyless) {
+        look_at_anchor(&inquiry, span_of_string(""));
+    }
+    for (uint32_t i = 0; i < transaction->watched_count; i++) {
+        const struct watched_key *watched = &transaction->watched[i];
+        look_at_slot(&inquiry, watched->key,
+                     cluster_owning_slot(inquiry.cluster, watched->database, watched->slot));
+    }
+    return inquiry.crosses_slots;
+}
+
+const char *cluster_refuses_scripts_of(struct worker *worker, const struct connection *connection,
+                                       const struct request *request) {
+    const struct cluster *cluster = worker->node->cluster;
+    const struct command *row = request->command->command;
+    if (!transaction_runs_script(connection, row) || !sees_shards_as_one(cluster, connection)) {
+        return nullptr;
+    }
+    const struct script_rules rules = {
+        .keeps_one_slot = !cluster->allows_cross_slot,
+        .needs_prediction =
+            (row->rules & RULE_RUNS_QUEUE) != 0 &&
+            (connection_has_part(connection) ||
+             (!cluster->allows_cross_slot && queues_several_slots(worker, connection, request))),
+    };
+    return script_needs_refusal(worker, connection, request, rules);
+}
+
 /* ---- commands of scripts ---- */
 
 #define SCRIPT_CROSSES_SLOTS "ERR Script attempted to access keys that do not hash to the same slot"
-/* The next three errors end with a period, because " script: NAME" may follow. */
-#define SCRIPT_SPANS_SHARDS                                                                        \
-    "CROSSSLOT A script cannot access the keys of all shards. Run it in an unsharded database."
+/* This error ends with a period, because " script: NAME" may follow. */
 #define SCRIPT_FLUSHES_SHARDS                                                                      \
     "CROSSSLOT A script cannot flush all shards. Use FLUSHDB in an unsharded database, or send "   \
     "FLUSHALL outside of the script."
-#define SCRIPT_LEAVES_SHARD                                                                        \
-    "CROSSSLOT The script accessed a key on another shard. Pass its keys in KEYS and give them a " \
-    "common hash tag, or use an unsharded database."
 #define SCRIPT_IS_NOT_LOCAL "ERR Script attempted to access a non local key in a cluster node"
 
 /* The error for a key of another shard. A client that sees one server is told the remedy. */
 static const char *not_local_error(const struct connection *connection) {
-    return connection_sees_one_server(connection) ? SCRIPT_LEAVES_SHARD : SCRIPT_IS_NOT_LOCAL;
+    return connection_sees_one_server(connection) ? SCRIPT_LEAVES_SLOT : SCRIPT_IS_NOT_LOCAL;
 }
 
 /* Whether a client that sees one server asks about all keys of a database, of which this shard has
@@ -689,6 +734,17 @@ static bool spans_shards(const struct inquiry *inquiry) {
            (!is_in_whole_database(inquiry) || (row->rules & RULE_FLUSHES_ALL) != 0) &&
            row->databases.first == 0 &&
            map->shards[map->nodes[cluster->myself].shard].slots != map->slots_owned;
+}
+
+/* Whether a script's call breaks rule 1 of script_reach.h. A part is exempt: PIN has admitted its
+ * scripts, possibly by the rules of an earlier version, and the transaction may have committed. */
+static bool leaves_own_slot(const struct inquiry *inquiry) {
+    const struct script_footprint *footprint = inquiry->footprint;
+    const uint16_t own =
+        cluster_owning_slot(inquiry->cluster, footprint->database, footprint->slot);
+    return inquiry->names > 0 && (inquiry->crosses_slots || inquiry->slot != own) &&
+           !inquiry->is_in_part && !inquiry->cluster->allows_cross_slot &&
+           sees_shards_as_one(inquiry->cluster, inquiry->connection);
 }
 
 bool cluster_moves_script(const struct connection *connection, uint16_t slot,
@@ -727,6 +783,9 @@ static const char *refusal_of_call(struct inquiry *inquiry, const struct script_
     }
     if (is_barred_from_database_0(inquiry)) {
         return DATABASE_0_IS_UNSHARDED;
+    }
+    if (UNLIKELY(leaves_own_slot(inquiry))) {
+        return SCRIPT_LEAVES_SLOT;
     }
     const struct cluster *cluster = inquiry->cluster;
     if (crosses_too_much(inquiry, cluster)) {
@@ -808,7 +867,7 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
     if (LIKELY(refusal == NULL)) {
         return NULL;
     }
-    if (needs_other_shard(&inquiry)) {
+    if (needs_other_shard(&inquiry) || leaves_own_slot(&inquiry)) {
         footprint->has_failed = true;
     } else {
         footprint->count = access_count; /* The call fails with any number of shards. */

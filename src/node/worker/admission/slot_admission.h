@@ -49,6 +49,12 @@ uint64_t cluster_stores_to_queue(const struct worker *worker, const struct conne
 bool cluster_lost_watched_key(const struct worker *worker, const struct connection *connection,
                               const struct watched_key *watched);
 
+/* Returns the error if the request is a script, or an EXEC with one, that may not begin by the
+ * rules of core/execute/script_reach.h. Otherwise returns nullptr. */
+[[nodiscard]] const char *cluster_refuses_scripts_of(struct worker *worker,
+                                                     const struct connection *connection,
+                                                     const struct request *request);
+
 /* On a replica: true if another node serves writes to the slot. Then the error is appended. */
 bool cluster_moves_script(const struct connection *connection, uint16_t slot, struct buffer *error);
 

@@ -74,7 +74,7 @@ static void report_failure(struct script_evidence *evidence, uint32_t database, 
     }
     struct unsafe_script script;
     unsafe_script_set_name(&script, name);
-    log_warning("%s %s failed in database %u because it needs keys on several shards. Run "
+    log_warning("%s %s failed in database %u because it may need several shards. Run "
                 "tarn-cluster scripts for sample keys and the remedy. Failures since startup: %llu "
                 "(logged at most once a minute).",
                 is_function ? "Function" : "Script", script.name, database,
@@ -141,7 +141,7 @@ void script_evidence_record_refusal(const struct worker *worker,
     struct script_footprint footprint;
     script_footprint_begin(&footprint, connection, database, command->args + first,
                            count < 0 ? 0 : (uint32_t)count);
-    footprint.has_failed = true;
+    script_footprint_note_refusal(&footprint);
     const bool is_function = strstr(command->command->full_name, "fcall") != NULL;
     char text[2 * SHA1_BYTES];
     script_evidence_record(worker, &footprint,

@@ -47,7 +47,7 @@ void script_evidence_free(struct script_evidence *evidence);
 /* Records a run whose footprint has at least one access. On that worker's thread. */
 void script_evidence_record(const struct worker *worker, const struct script_footprint *footprint,
                             struct span name, bool is_function);
-/* Records that EVAL, FCALL or a variant was refused because its declared keys are on different
+/* Records that EVAL, FCALL or a variant was refused before it began, because it may need several
  * shards. On that worker's thread. */
 void script_evidence_record_refusal(const struct worker *worker,
                                     const struct connection *connection, uint32_t database,

@@ -49,6 +49,11 @@ void script_footprint_begin(struct script_footprint *footprint, const struct con
     }
 }
 
+void script_footprint_note_refusal(struct script_footprint *footprint) {
+    footprint->has_failed = true;
+    add_access(footprint, footprint->database, UNSAFE_UNDECLARED_KEY);
+}
+
 /* Whether a cluster client has chosen one of several shards for a script without keys. Such a
  * script is usually sent to every primary, and is meant to see only that primary's keys. */
 static bool runs_per_shard(const struct script_footprint *footprint) {

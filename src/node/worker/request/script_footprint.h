@@ -31,6 +31,9 @@ struct script_footprint {
 void script_footprint_begin(struct script_footprint *footprint, const struct connection *connection,
                             uint32_t database, const struct span *keys, uint32_t keys_count);
 
+/* Notes that the script was refused before it began: for its declared keys, or else for others. */
+void script_footprint_note_refusal(struct script_footprint *footprint);
+
 /* Whether further keys of this database can add nothing, so that their slots are not needed. */
 static inline bool script_footprint_covers(const struct script_footprint *footprint,
                                            uint32_t database) {

@@ -6,6 +6,7 @@
 #ifndef TARN_WORKER_SCRIPT_NEEDS_H
 #define TARN_WORKER_SCRIPT_NEEDS_H
 
+#include "core/execute/script_reach.h"
 #include "node/worker/state/worker.h"
 
 struct script_needs {
@@ -27,5 +28,12 @@ struct script_needs script_needs_of(struct worker *worker, const struct connecti
 /* Returns the needs of the connection's queue. */
 struct script_needs script_needs_of_queue(struct worker *worker,
                                           const struct connection *connection);
+
+/* Returns the error for a script or an EXEC that breaks these rules, or nullptr. Records the
+ * refused script in script_evidence.h. */
+[[nodiscard]] const char *script_needs_refusal(struct worker *worker,
+                                               const struct connection *connection,
+                                               const struct request *request,
+                                               struct script_rules rules);
 
 #endif

@@ -189,6 +189,54 @@ START_TEST(only_the_global_server_is_another_name_for_redis) {
 }
 END_TEST
 
+START_TEST(templates_show_whether_a_key_is_in_the_declared_slot) {
+    static const struct {
+        const char *source;
+        const char *key;
+        const char *argument;
+        enum key_place place;
+    } rows[] = {
+        {"redis.call('get', 'total')", "q", "", KEY_PLACE_OUTSIDE},
+        {"redis.call('get', 'q')", "q", "", KEY_PLACE_INSIDE},
+        {"redis.call('get', KEYS[1] .. ':lock')", "q", "", KEY_PLACE_OUTSIDE},
+        {"redis.call('get', KEYS[1] .. id)", "q", "", KEY_PLACE_OUTSIDE},
+        {"redis.call('get', '{' .. KEYS[1] .. '}' .. id)", "q", "", KEY_PLACE_INSIDE},
+        {"local n, key = 1, ARGV[1] .. f(n)" GET_KEY, "q:wait", "q:job:", KEY_PLACE_OUTSIDE},
+        {"local a = ARGV[1] local key = a .. id" GET_KEY, "{q}", "{p}:", KEY_PLACE_OUTSIDE},
+        {"local a = ARGV[1] local key = a .. id" GET_KEY, "{q}", "{q}:", KEY_PLACE_INSIDE},
+        {LIBRARY "redis.register_function('f', function(k, a) redis.call('del', k[1], a[1]) end)",
+         "q", "p", KEY_PLACE_OUTSIDE},
+        /* The rest may supply the tag, or complete the declared key. */
+        {"redis.call('get', 'job:' .. id)", "{q}", "", KEY_PLACE_UNKNOWN},
+        {"redis.call('get', 'job:' .. id)", "q", "a{q}", KEY_PLACE_UNKNOWN},
+        {"redis.call('get', 'job:' .. f('{'))", "q", "", KEY_PLACE_UNKNOWN},
+        {"redis.call('get', 'job:' .. id)", "job:1", "", KEY_PLACE_UNKNOWN},
+        /* The key is optional, or the source does not determine it. */
+        {"redis.call('get', ARGV[1])", "q", "", KEY_PLACE_UNKNOWN},
+        {"redis.call('get', ARGV[1])", "q", "0", KEY_PLACE_UNKNOWN},
+        {"redis.call('get', ARGV[2])", "q", "p", KEY_PLACE_UNKNOWN},
+        {"redis.call('get', '\\113')", "q", "", KEY_PLACE_UNKNOWN},
+        {"redis.call('get', ARGV[1] and KEYS[1])", "q", "p", KEY_PLACE_UNKNOWN},
+        {"table.remove(ARGV, 1) redis.call('get', ARGV[1])", "q", "p", KEY_PLACE_UNKNOWN},
+        {"local key = ARGV[1] key = KEYS[1]" GET_KEY, "q", "p", KEY_PLACE_UNKNOWN},
+        {"local key = ARGV[1] local function f(key)" GET_KEY "end", "q", "p", KEY_PLACE_UNKNOWN},
+        {"redis.call('zunionstore', KEYS[1], 1, KEYS[1], 'weights', 2)", "q", "",
+         KEY_PLACE_UNKNOWN},
+        {"redis.call('blpop', KEYS[1], 'timeout')", "q", "", KEY_PLACE_UNKNOWN},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(rows); i++) {
+        const struct script_traits traits = traits_of(rows[i].source);
+        const struct span words[] = {span_of_string(rows[i].key), span_of_string(rows[i].argument)};
+        const struct script_arguments arguments = {
+            .keys = &words[0], .keys_count = 1, .args = &words[1], .args_count = 1};
+        ck_assert_msg(traits.templates_count == !traits.lacks_templates, "%s", rows[i].source);
+        ck_assert_msg(key_template_place(&traits.templates[0], &arguments, traits.builds_tags) ==
+                          rows[i].place,
+                      "%s with %s", rows[i].source, rows[i].key);
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         common_uses_of_declared_keys_are_recognized,
@@ -197,6 +245,7 @@ int main(void) {
         the_commands_determine_what_a_script_needs,
         the_worst_case_is_assumed_beyond_the_limits,
         only_the_global_server_is_another_name_for_redis,
+        templates_show_whether_a_key_is_in_the_declared_slot,
     };
     return unit_run(unit_suite("script_traits", tests, UNIT_COUNT(tests)));
 }
