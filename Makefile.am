@@ -210,6 +210,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/fence_override.py utils/tarn_cluster/libraries.py \
 	utils/tarn_cluster/server.py utils/tarn_cluster/visible_settings.py \
 	utils/tarn_cluster/server_side.py utils/tarn_cluster/shard_move.py utils/tarn_cluster/shard_side.py \
+	utils/tarn_cluster/sharding_choice.py \
 	utils/tarn_cluster/side.py utils/tarn_cluster/wire.py \
 	utils/tarn_cluster/backup_config.py utils/tarn_cluster/backup_verbs.py \
 	utils/tarn_cluster/backup_draft.py utils/tarn_cluster/backup_series.py \

@@ -111,7 +111,8 @@ class Agreement(PeersCase):
     def test_letters_follow_the_peers_and_outlast_a_removed_shard(self) -> None:
         first, second, third = self.configure(3)
         for peer in first, second, third:
-            peer.start("--cluster-copies", "1", "--write-quorum", "1", *["--metrics-port", "0"] * (peer is not third))
+            peer.start("--cluster-copies", "1", "--write-quorum", "1", "--cluster-sharded-databases", "0",
+                       *["--metrics-port", "0"] * (peer is not third))
         expected = {f"localhost:{peer.port}": letter for peer, letter in zip(self.peers, "ABC")}
         wait_until("the cluster is formed", lambda: all(peer.info().get("cluster_state") == "ok" for peer in self.peers))
         wait_until("the web UI has the letters", lambda: third.ask("INFO", "labels").count("since_ms:0") == 0)

@@ -35,7 +35,7 @@ class UnequalMemory(PeersCase):
     def fill(self, count: int, *options: str) -> List[Peer]:
         """Forms a cluster, stores the sessions, and returns the nodes with the primaries first."""
         for peer in self.configure(count):
-            peer.start("--maxmemory", LARGE, "--maxmemory-policy", "volatile-lru", *options)
+            peer.start("--maxmemory", LARGE, "--maxmemory-policy", "volatile-lru", "--cluster-sharded-databases", "0", *options)
         self.await_health()
         with closing(redis.Redis(port=self.peers[0].standalone_port, password=PASSWORD)) as client:
             pipeline = client.pipeline(transaction=False).execute_command("CLIENT", "RELAXED", "ON")

@@ -12,7 +12,7 @@ from unittest import mock
 import undo_test
 from compat.cluster import wait_until
 from compat.server import port_pick
-from peer_nodes import PASSWORD, PeersCase
+from peer_nodes import PASSWORD, Peer, PeersCase
 from tarn_cluster.link import Access, Address, DatabaseLink, Link
 from tarn_cluster.node import own_row
 from tarn_cluster.unsafe_scripts import Script
@@ -183,7 +183,7 @@ class Balancer(Scripts, PeersCase):
         PeersCase.setUp(self)
         os.environ["REDISCLI_AUTH"] = PASSWORD
         options = ("--cluster-copies", "1", "--write-quorum", "1", "--cluster-node-timeout", "3000",
-                   "--cluster-rebalance", "auto", "--cluster-rebalance-period", "200")
+                   "--cluster-rebalance", "auto", "--cluster-rebalance-period", "200", "--cluster-sharded-databases", "0")
         self.first = self.configure(1)[0]
         self.first.start(*options)
         wait_until("the cluster exists", self.first.is_ready)
@@ -217,3 +217,46 @@ class Balancer(Scripts, PeersCase):
         self.follow_steps(self.tool("scripts"))
         self.await_balance()
         self.assertEqual(self.run_script(), 2)
+
+
+class Choice(Scripts, PeersCase):
+    """Peers with a standalone port and a balancer, each of which forms a shard."""
+
+    def start_peers(self, count: int, *options: str) -> list[Peer]:
+        """Starts the peers, and waits until they serve."""
+        PeersCase.setUp(self)
+        os.environ["REDISCLI_AUTH"] = PASSWORD
+        for peer in self.configure(count):
+            peer.start("--cluster-copies", "1", "--write-quorum", "1", "--cluster-node-timeout", "3000",
+                       "--cluster-rebalance", "auto", "--cluster-rebalance-period", "100", *options)
+        wait_until("the cluster exists", lambda: all(peer.info().get("cluster_state") == "ok" for peer in self.peers))
+        self.nodes = [f"127.0.0.1:{self.peers[0].port}"]
+        return self.peers
+
+    def test_one_shard_keeps_all_slots_until_the_operator_chooses(self) -> None:
+        first, _, last = self.start_peers(3)
+        wait_until("the balancer waits", lambda: "choose sharding" in str(last.ask("CLUSTER", "REBALANCE")))
+        wait_until("each node logs the choice", lambda: all(
+            "until you choose sharding" in pathlib.Path(peer.directory + ".log").read_text(encoding="utf-8") for peer in self.peers))
+        self.assertRegex(self.tool("check", status=1), r"until you choose sharding.*--sharded DB.*\n.*rebalance")
+        self.assertNotIn("spreads", self.tool("remove", f"localhost:{first.port}", "--yes"))
+        self.nodes = [f"127.0.0.1:{last.port}"]
+        self.assertEqual(last.info()["cluster_size"], "1")
+        self.assertEqual(last.ask(*TWO_SLOTS, port=last.standalone_port), 1)
+        self.assertRegex(self.tool("rebalance", "--yes"), "spreads database 0.*\nTo keep database 0 on one shard")
+        self.assertEqual(last.info()["cluster_size"], "2")
+
+    def test_the_option_and_the_lack_of_such_ports_spread_the_slots(self) -> None:
+        for options in (("--cluster-sharded-databases", "0"), ("--cluster-standalone-port", "0", "--sentinel-port", "0")):
+            self.assertEqual(self.start_peers(2, *options)[0].info()["cluster_size"], "2", options)
+
+    def test_unsharding_database_0_releases_the_balancer(self) -> None:
+        first = self.start_peers(2)[0]
+        self.tool("databases", "--sharded", 8, "--yes")
+        wait_until("the balancer uses both shards", lambda: first.info()["cluster_size"] == "2")
+
+    def test_create_explains_or_defers_sharding(self) -> None:
+        first, second = self.node(), self.node()
+        self.assertIn("spreads database 0", self.tool("create", first, second, "--dry-run"))
+        self.assertNotIn("spreads", self.tool("create", first, second, "--defer-sharding", "--yes"))
+        self.assertEqual([len(own_row(node).slots) for node in (first, second)], [16384, 0])

@@ -79,7 +79,9 @@ class DatabasesRun(Run):
         self.say(f"The sharded databases change from {databases_text(current)} to {databases_text(wanted)}. No keys are copied.")
         if wanted - current:
             self.say(f"Sharding {databases_text(wanted - current)}: once a second shard owns slots, scripts fail if they use "
-                     "keys of several shards.")
+                     "keys of several hash slots.")
+            if 0 in wanted & current:
+                self.say("Database 0 is sharded too, unless you add --unshard 0.")
             for line in sharding_warnings(cluster, wanted - current):
                 self.say(line)
         if current - wanted:

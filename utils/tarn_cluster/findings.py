@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Dict, Iterator, List, Optional, Tuple
 
+from . import sharding_choice
 from .capacity import Capacity, Fit, capacity_judge
 from .capacity_plans import best_successor, is_safe_value
 from .cluster import Cluster, living_shards, local_nodes
@@ -58,17 +59,18 @@ def findings(cluster: Cluster) -> List[Finding]:
 
 
 def growth_notes(cluster: Cluster) -> List[str]:
-    """Describes the nodes that cluster-peers has added but that hold no data yet. They are not a problem."""
+    """Describes the spares and shards that hold no data yet. They are not a problem."""
     spares = [node.address for node in cluster.spares]
-    idle = [node.address for node, *_ in cluster.shards if node.peers_state == "member" and not node.slots
-            and not node.failed and not node.is_standby and node.address not in spares]
+    awaits_choice = sharding_choice.is_pending(cluster)
+    idle = [node.address for node, *replicas in cluster.shards if (node.peers_state == "member" or awaits_choice and replicas)
+            and not node.slots and not node.failed and not node.is_standby and node.address not in spares]
     notes = [f"Note: spare nodes wait until cluster-copies of them can form a shard: {named(spares)}"] if spares else []
     if idle and any(cluster.owners):
         text = (f"the shard of {named(idle)} owns no slots. To use it" if len(idle) == 1 else
                 f"the shards of {named(idle)} own no slots. To use them")
         if cluster.sites.standby:
             text += f" once site {cluster.sites.standby} has a replica of every shard"
-        notes.append(f"Note: {text}: {cluster.suggest('rebalance')}")
+        notes += [*sharding_choice.check_notes(cluster), f"Note: {text}: {cluster.suggest('rebalance')}"]
     return notes
 
 

@@ -8,7 +8,7 @@ from contextlib import closing
 from functools import partial
 from typing import Callable, Dict, List, NamedTuple, Optional, Sequence, Tuple
 
-from . import plan
+from . import plan, sharding_choice
 from .cluster import READERS, Cluster, living_shards
 from .link import Address, DatabaseLink, Link, NodeError, Refusal
 from .members import replicate, wait_until
@@ -140,7 +140,7 @@ def free_slots(cluster: Cluster) -> Slots:
         else:
             empty.append(slot)
     holders[""] = plan.Holder(tuple(empty))
-    for move in plan.drain(holders, "", cluster.keys):
+    for move in plan.drain(sharding_choice.targets(cluster, holders), "", cluster.keys):
         given.setdefault(move.target, []).extend(move.slots)
     return given
 

@@ -149,6 +149,8 @@ def new_parser() -> Parser:
                         help="fail if two nodes of a shard would be in the same availability zone")
     create.add_argument("--sharded-databases", type=checked(parse_databases), metavar="LIST",
                         help="shard these databases, such as 0,2-5, or 'none' (default: as configured on the nodes)")
+    create.add_argument("--defer-sharding", action="store_true",
+                        help="give all slots to the first shard, so that every script works until you rebalance")
     database_verbs.add_options(verb("databases", "show or change which databases are sharded"))
 
     add = verb("add", "add a node and migrate its share of the slots to it", moves)

@@ -83,12 +83,12 @@ def new_nodes(addresses: Sequence[Address], access: Access) -> List[Newcomer]:
     return nodes
 
 
-def is_begun(shards: Sequence[Sequence[Newcomer]]) -> bool:
+def is_begun(shards: Sequence[Sequence[Newcomer]], owner_count: int) -> bool:
     """Whether an interrupted run began to make this cluster. One that is ready, or another one, is an error."""
     nodes = [node for shard in shards for node in shard]
     missing = len(nodes)
     for i, (primary, *copies) in enumerate(shards):
-        for node, slots, source in ((primary, _slots_of(i, len(shards)), ""),
+        for node, slots, source in ((primary, slots_of(i, owner_count), ""),
                                     *((copy, (), primary.row.id) for copy in copies)):
             has = node.row.slots, node.row.primary_id
             if has[0] not in ((), slots) or has[1] not in ("", source):
@@ -101,8 +101,9 @@ def is_begun(shards: Sequence[Sequence[Newcomer]]) -> bool:
     return any(len(node.known) > 1 for node in nodes)
 
 
-def _slots_of(shard: int, count: int) -> Tuple[int, ...]:
-    return tuple(range(SLOTS * shard // count, SLOTS * (shard + 1) // count))
+def slots_of(shard: int, owner_count: int) -> Tuple[int, ...]:
+    """Returns a new shard's slots, if the first `owner_count` shards share them equally."""
+    return tuple(range(SLOTS * shard // owner_count, min(SLOTS * (shard + 1) // owner_count, SLOTS)))
 
 
 def read_sharded(link: Link) -> Optional[DatabaseSet]:
@@ -144,10 +145,11 @@ def choose_sharded(nodes: Iterable[Newcomer], wanted: Optional[DatabaseSet]) -> 
     return max(chosen, key=len) if chosen else None
 
 
-def create(shards: Sequence[Sequence[Newcomer]]) -> None:
-    """Creates a cluster. The standby nodes join last, because the first site that owns slots becomes the home site."""
+def create(shards: Sequence[Sequence[Newcomer]], owner_count: int = 0) -> None:
+    """Creates a cluster in which the first `owner_count` shards, by default all, get slots. The standby nodes join last,
+    because the first site that owns slots becomes the home site."""
     home = [[node for node in shard if not node.row.is_standby] for shard in shards]
-    _create_home(home)
+    _create_home(home, owner_count or len(shards))
     standby = [(node, shard[0]) for shard in shards for node in shard if node.row.is_standby]
     if not standby:
         return
@@ -179,8 +181,8 @@ def wait_for_standby(links: Sequence[Link]) -> None:
         time.sleep(0.2 if waiting else 0)
 
 
-def _create_home(shards: Sequence[Sequence[Newcomer]]) -> None:
-    """Joins new nodes, the primary of each shard first, and gives the shards equal numbers of slots. What an
+def _create_home(shards: Sequence[Sequence[Newcomer]], owner_count: int) -> None:
+    """Joins new nodes, the primary of each shard first, and gives the first shards equal numbers of slots. What an
     interrupted run has done stays. Returns when the cluster could replace a lost primary."""
     nodes = [node for shard in shards for node in shard]
     for epoch, node in enumerate(nodes, 1):
@@ -189,9 +191,9 @@ def _create_home(shards: Sequence[Sequence[Newcomer]]) -> None:
     _meet(nodes[0].link, nodes[1:])
     wait_until("all nodes know each other", lambda: all(
         len(read_nodes(node.link)) >= len(nodes) for node in nodes))
-    for i, shard in enumerate(shards):
+    for i, shard in enumerate(shards[:owner_count]):
         if not shard[0].row.slots:
-            slots = _slots_of(i, len(shards))
+            slots = slots_of(i, owner_count)
             shard[0].link.ask("CLUSTER", "ADDSLOTSRANGE", slots[0], slots[-1])
     links = [node.link for node in nodes]
     for shard in shards:

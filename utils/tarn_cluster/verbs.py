@@ -10,7 +10,7 @@ from typing import Dict, List, Optional, Sequence, Tuple, Union
 
 from rich.console import Console
 
-from . import capacity_plans, compression, heal, plan, quorums, reassignment, site_layout, unsafe_scripts
+from . import capacity_plans, compression, heal, plan, quorums, reassignment, sharding_choice, site_layout, unsafe_scripts
 from .atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, agreed
@@ -27,7 +27,7 @@ from .labels import Names
 from .layout import Place, shards_of, with_standby
 from .link import Access, Address, NodeError
 from .members import (choose_sharded, create, forget, is_begun, new_nodes, read_after_election, refuse_stray_keys,
-                      replicate, set_sharded, settle, shard_for, wait_for_copies, wait_for_standby)
+                      replicate, set_sharded, settle, shard_for, slots_of, wait_for_copies, wait_for_standby)
 from .move import Mover
 from .node import Node, count_text, named, slot_ranges
 from .output_limit import low_limit_advice
@@ -156,7 +156,7 @@ class Run:
             raise NodeError("the nodes of this cluster do not record unsafe scripts: this needs a newer version of Tarn")
         if self.args.reset:
             self.say("The cluster forgets all unsafe scripts until they run again. If the balancer is waiting because of "
-                     "them, it starts to migrate slots.")
+                     "them, it can then migrate slots.")
             if agreed(self.args):
                 unsafe_scripts.reset(cluster)
             return 0
@@ -246,9 +246,10 @@ class Run:
             self.say(f"Home site: {nodes[home[0]].row.site}. Standby site: {nodes[standby[0]].row.site}.")
         if 0 < len(standby) < len(shards):
             raise NodeError(f"the standby site needs a node for each of the {len(shards)} shards, but has {len(standby)}")
+        owner_count = 1 if self.args.defer_sharding else len(shards)
         for i, shard in enumerate(shards):
-            first, last = (plan.SLOTS * j // len(shards) for j in (i, i + 1))
-            self.say(f"{_place_text(shard[0])}: slots {first}-{last - 1}"
+            slots = slots_of(i, owner_count)
+            self.say(f"{_place_text(shard[0])}: " + (f"slots {slots[0]}-{slots[-1]}" if slots else "no slots")
                      + "".join(f"\n    {'standby' if place.is_standby else 'replica'} {_place_text(place)}" for place in shard[1:]))
             if self.args.zones and len({(place.is_standby, place.zone) for place in shard}) < len(shard):
                 raise NodeError("two nodes of this shard would be in the same zone; check the availability-zone option "
@@ -257,14 +258,18 @@ class Run:
         sharded = choose_sharded(nodes.values(), self.args.sharded_databases)
         if sharded is not None:
             self.say(f"Sharded databases: {databases_text(sharded)}")
-        if is_begun(new):
+        if owner_count > 1:
+            for line in sharding_choice.explanation((node.row for node in nodes.values()), frozenset({0}) if sharded is None else sharded,
+                                                    "use --defer-sharding, or choose another database with --sharded-databases."):
+                self.say(line)
+        if is_begun(new, owner_count):
             self.say("Resuming an interrupted attempt to create a cluster from these nodes.")
         if not agreed(self.args):
             return 0
         if self.args.sharded_databases is not None:
             for node in nodes.values():
                 set_sharded(node.link, self.args.sharded_databases)
-        create(new)
+        create(new, owner_count)
         cluster = read_settings(read_cluster(self.args.address[0], self.access))
         show_status(self.console, cluster, slot_load(cluster, cluster))
         for finding in of_settings(cluster):
@@ -533,7 +538,7 @@ class Run:
         if node.slots and node.number("tarn_undo_reach_seconds") > 0 and FORMER_COUNT not in node.info:
             self.say("The point-in-time recovery history of these slots is lost when the node leaves its shard. "
                      "If you need it, run tarn-cluster undo first.")
-        moves = plan.drain(holders, node.id, cluster.keys)
+        moves = plan.drain(sharding_choice.targets(cluster, holders, node.id), node.id, cluster.keys)
         if not moves and not self._begun and not copies:
             self.say("No slots need to be migrated.")
             return 0
@@ -598,7 +603,7 @@ class Run:
                      f"{count_text(sum(anchored.whole_keys.values()), 'key')}.")
         if moves:
             self.say(f"The slots move key by key: {why_not}." if why_not else "The slots move atomically.")
-            for line in unsharded_notes(cluster):
+            for line in (*unsharded_notes(cluster), *sharding_choice.plan_lines(cluster, moves)):
                 self.say(line)
         for line in compression.move_warnings(cluster, moves):
             self.say(line)

@@ -392,7 +392,9 @@ static const struct option rows[] = {
          "Allows sharded Pub/Sub while the cluster is down."),
     {ROW("cluster-sharded-databases", sharded_databases, OPTION_IMMUTABLE | OPTION_MULTI, "",
          "Databases that are distributed across shards: numbers and ranges such as 0,2,5-9, or "
-         "none. If empty, cluster-databases applies. Every other database is unsharded: it is "
+         "none. If empty, cluster-databases applies; with its default, nodes that have a "
+         "standalone or Sentinel port keep all slots on one shard until you rebalance. Every other "
+         "database is unsharded: it is "
          "stored entirely on the shard that owns slot 16383, and is available through "
          "cluster-standalone-port. Most cluster clients need database 0 to be sharded. A joining "
          "node adopts the cluster's set, which tarn-cluster databases shows and changes."),
@@ -403,8 +405,8 @@ static const struct option rows[] = {
      .type = OPTION_INTEGER, .min = 0, .max = INT32_MAX, .settle = settle_databases},
     BOOL("cluster-allow-cross-slot", allow_cross_slot, OPTION_CRITICAL(13), "no",
          "Allows commands, transactions and scripts to use keys in different slots of the same "
-         "shard. Such a request stops working if a slot migration puts its keys on different "
-         "shards."),
+         "shard. On the standalone port, this matters only for scripts. Such a request stops "
+         "working if a slot migration puts its keys on different shards."),
 };
 
 const struct option_table cluster_option_table = {

@@ -22,6 +22,26 @@ bool map_rests_on_one_shard(const struct map *map) {
     return owner != MAP_NOBODY && map->shards[owner].slots == SLOTS && !has_slots_on_their_way(map);
 }
 
+bool map_awaits_sharding_choice(const struct map *map, const struct database_set *chosen,
+                                const struct map_ports *own) {
+    if (!database_set_has(&map->sharded, 0) || (chosen != nullptr && database_set_has(chosen, 0))) {
+        return false;
+    }
+    bool has_ports = map_ports_any(own);
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        has_ports |= map_ports_any(&map->nodes[i].ports);
+    }
+    return has_ports && map_owner_count(map) <= 1;
+}
+
+uint16_t map_owner_count(const struct map *map) {
+    uint16_t count = 0;
+    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
+        count = (uint16_t)(count + (map->shards[shard].slots > 0));
+    }
+    return count;
+}
+
 uint16_t map_sharded_level(const struct database_set *sharded) {
     return database_set_threshold(sharded) == 0 ? FEATURES_SHARDING : FEATURES_ONE_SERVER;
 }

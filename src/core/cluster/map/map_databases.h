@@ -50,6 +50,15 @@ static inline uint32_t map_needed_databases(const struct map *map) {
 /* Whether one shard owns all slots, and none of them is on its way to another shard. */
 bool map_rests_on_one_shard(const struct map *map);
 
+/* Counts the shards that own slots. */
+uint16_t map_owner_count(const struct map *map);
+
+/* Whether only the operator may give slots to a second shard. That is so while at most one shard
+ * has slots, clients may see one server, and database 0 is sharded only by default. `chosen` is the
+ * configured set, or nullptr. `own` has this node's ports, which the topology may still lack. */
+bool map_awaits_sharding_choice(const struct map *map, const struct database_set *chosen,
+                                const struct map_ports *own);
+
 /* Bytes: the threshold of map.sharded 4, used_databases 4, is_anchored 1. If the threshold is 0,
  * the set follows (core/store/database_set.h). */
 void map_databases_write(const struct map *map, struct buffer *out);

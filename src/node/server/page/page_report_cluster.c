@@ -32,6 +32,7 @@ static void write_node(const struct page_viewer *viewer, uint16_t index, struct 
     json_bool(out, "is_in_sync", node->is_in_sync);
     json_bool(out, "has_failed", node->has_failed);
     json_bool(out, "no_failover", node->no_failover);
+    json_bool(out, "is_spare", node->listing.is_spare);
     json_bool(out, "has_standalone_port",
               node->ports.standalone != 0 || node->ports.standalone_tls != 0);
     json_bool(out, "has_sentinel_port", node->ports.sentinel != 0 || node->ports.sentinel_tls != 0);

@@ -321,6 +321,27 @@ function scriptFindings(model, cluster) {
 }
 
 /**
+ * Says how to choose sharding, if a shard has no slots while applications may use database 0 as on one server.
+ * @param {Model} model
+ * @param {ClusterReport} cluster
+ * @returns {Finding[]}
+ */
+function shardingFindings(model, cluster) {
+    const hasPorts = model.members.some(({ facts }) => facts?.has_standalone_port || facts?.has_sentinel_port);
+    const owners = model.shards.filter((shard) => shard.ranges.length > 0);
+    const isIdle = model.shards.some(({ ranges, members: [{ facts }] }) => ranges.length === 0 && !facts?.is_spare && !facts?.is_standby);
+    if (!hasPorts || owners.length !== 1 || !isIdle || !cluster.spread_databases) {
+        return [];
+    }
+    return [{
+        level: "note",
+        title: "One shard keeps all slots until you choose sharding",
+        text: "Lua scripts cannot span shards. To shard database 0, run tarn-cluster rebalance. " +
+            "To shard another database instead, first run tarn-cluster databases --sharded DB.",
+    }];
+}
+
+/**
  * Reports the problems that the cluster topology shows, and for which the server has no health warning.
  * @param {Model} model
  * @param {ClusterReport} cluster
@@ -392,6 +413,7 @@ function clusterFindings(model, cluster) {
         ...weaknesses(model, cluster),
         ...topologyFindings(model, cluster),
         ...scriptFindings(model, cluster),
+        ...shardingFindings(model, cluster),
         ...about({
             level: "note",
             title: "A node reports no metrics",

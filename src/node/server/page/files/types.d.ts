@@ -201,6 +201,7 @@ interface MapNode {
     is_in_sync: boolean;
     has_failed: boolean;
     no_failover: boolean;
+    is_spare: boolean;
     has_standalone_port: boolean;
     has_sentinel_port: boolean;
     is_reached: boolean;

@@ -20,6 +20,7 @@
 #define REPORT_HEAD_BYTES (32 + BALANCE_SENTENCE_BYTES)
 
 static_assert(sizeof(BALANCER_AWAITS_DECISION) <= BALANCE_SENTENCE_BYTES, "it is one sentence");
+static_assert(sizeof(BALANCER_AWAITS_CHOICE) <= BALANCE_SENTENCE_BYTES, "it is one sentence");
 
 struct balancer {
     struct balance_settings settings;
@@ -140,7 +141,7 @@ static uint16_t leave_out_barred(struct balancer *balancer) {
     for (uint16_t shard = 0; shard < problem->holder_count; shard++) {
         if (balancer->bars[shard] != BALANCER_NOT_BARRED && problem->holders[shard].weight > 0) {
             problem->holders[shard].weight = 0;
-            if (barred == MAP_NOBODY || balancer->bars[barred] != BALANCER_BREAKS_SCRIPTS) {
+            if (barred == MAP_NOBODY || balancer->bars[barred] < BALANCER_IS_NOT_CHOSEN) {
                 barred = shard;
             }
         }
@@ -152,8 +153,10 @@ static uint16_t leave_out_barred(struct balancer *balancer) {
 static void wait_for_shard(struct balancer *balancer, const struct map *map, uint16_t shard) {
     const struct map_facts *facts = &map->nodes[map->shards[shard].primary].facts;
     balancer->uneven_periods = 0;
-    if (balancer->bars[shard] == BALANCER_BREAKS_SCRIPTS) {
-        enter(balancer, BALANCE_IS_WAITING, BALANCER_AWAITS_DECISION);
+    if (balancer->bars[shard] >= BALANCER_IS_NOT_CHOSEN) {
+        enter(balancer, BALANCE_IS_WAITING, "%s",
+              balancer->bars[shard] == BALANCER_IS_NOT_CHOSEN ? BALANCER_AWAITS_CHOICE
+                                                              : BALANCER_AWAITS_DECISION);
         return;
     }
     enter(

@@ -50,10 +50,16 @@ enum balancer_bar {
     BALANCER_LACKS_QUORUM,
     BALANCER_LACKS_STANDBY,
     BALANCER_IS_SPARE,
-    BALANCER_BREAKS_SCRIPTS, /* it would be the second shard with slots: member_scripts.h */
+    /* With the last two, it would be the second shard with slots. */
+    BALANCER_IS_NOT_CHOSEN,  /* map_awaits_sharding_choice() */
+    BALANCER_BREAKS_SCRIPTS, /* member_scripts.h */
 };
 
-/* The status while a shard has that last bar. */
+/* The status while a shard has one of those two bars. */
+#define BALANCER_AWAITS_CHOICE                                                                     \
+    "One shard keeps all slots until you choose sharding, because scripts cannot span shards. To " \
+    "shard database 0, run tarn-cluster rebalance. To shard another database instead, first run "  \
+    "tarn-cluster databases --sharded DB"
 #define BALANCER_AWAITS_DECISION                                                                   \
     "No slots are migrated to a second shard because scripts would fail. To list them: "           \
     "tarn-cluster scripts. Then either unshard their database (tarn-cluster databases --unshard "  \

@@ -1,6 +1,7 @@
 #include "core/cluster/member/decisions/balance/member_balance.h"
 
 #include "base/memory.h"
+#include "core/cluster/map/map_databases.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/balance/balancer.h"
@@ -52,6 +53,36 @@ struct span member_balance_report(const struct member *member) {
 bool member_balance_is_auto(const struct member *member) {
     return member->balance->mode == BALANCE_AUTO &&
            member->now_ms < member->balance->report_until_ms;
+}
+
+bool member_balance_awaits_choice(const struct member *member) {
+    return map_awaits_sharding_choice(member->state.map, member->plan.sharded,
+                                      &member->plan.settings.ports);
+}
+
+/* Whether a shard has no slots, although cluster-peers or the balancer could have given it some. */
+static bool has_idle_shard(const struct member *member) {
+    const struct map *map = member->state.map;
+    const bool balances = member->plan.settings.balance.mode != BALANCE_OFF;
+    for (uint16_t shard = 0; map->slots_owned > 0 && shard < map->shards_count; shard++) {
+        const uint16_t primary = map->shards[shard].primary;
+        const struct map_listing *listing = &map->nodes[primary].listing;
+        if (map->shards[shard].slots == 0 && !listing->is_spare && !map_is_standby(map, primary) &&
+            (balances || listing->copies > 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Logs how to choose sharding, when a shard begins to wait for that choice. */
+static void say_choice(struct member *member) {
+    const bool awaits = member->state.map != nullptr && has_idle_shard(member) &&
+                        member_balance_awaits_choice(member);
+    if (awaits && !member->balance->awaits_choice) {
+        member_say(member, MEMBER_WARNING, BALANCER_AWAITS_CHOICE ".");
+    }
+    member->balance->awaits_choice = awaits;
 }
 
 static void take_figures(struct member *member, const struct raft_id *sender, struct span bytes) {
@@ -111,7 +142,7 @@ static void send_reports(struct member *member) {
 }
 
 /* Tells the balancer which primaries are spares, lack a user, a standby replica or replicas for
- * their write quorum, or would break scripts by getting slots. */
+ * their write quorum, or need the operator's consent to get slots. */
 static void bar_shards(struct member *member) {
     const struct map *map = member->state.map;
     uint16_t living_counts[MAP_NODES_MAX] = {0};
@@ -126,6 +157,7 @@ static void bar_shards(struct member *member) {
     enum balancer_bar bars[MAP_NODES_MAX] = {BALANCER_NOT_BARRED};
     const bool needs_standby = map_has_complete_node(map);
     const bool is_held = member_scripts_hold_balancer(member);
+    const bool awaits_choice = member_balance_awaits_choice(member);
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
         if (member_node_at(member, map->shards[shard].primary)->verdict.lacks_user) {
             bars[shard] = BALANCER_LACKS_USER;
@@ -135,6 +167,8 @@ static void bar_shards(struct member *member) {
             bars[shard] = BALANCER_LACKS_QUORUM;
         } else if (is_held && map->shards[shard].slots == 0) {
             bars[shard] = BALANCER_BREAKS_SCRIPTS;
+        } else if (awaits_choice && map->shards[shard].slots == 0) {
+            bars[shard] = BALANCER_IS_NOT_CHOSEN;
         } else if (needs_standby && !has_complete[shard]) {
             bars[shard] = BALANCER_LACKS_STANDBY;
         }
@@ -226,12 +260,14 @@ static void end_balancer(struct member *member) {
     member_proposals_withdraw(member, propose_done);
     balancer_free(balance->balancer);
     buffer_free(&balance->report);
-    *balance = (struct member_balance){.report = BUFFER_EMPTY};
+    *balance =
+        (struct member_balance){.awaits_choice = balance->awaits_choice, .report = BUFFER_EMPTY};
 }
 
 void member_balance_beat(struct member *member) {
     struct member_balance *balance = member->balance;
     const struct balance_settings *settings = &member->plan.settings.balance;
+    say_choice(member);
     if (settings->mode == BALANCE_OFF || member->leads_since_ms == 0 || member->state.map == NULL) {
         if (balance->balancer != NULL) {
             end_balancer(member);

@@ -34,6 +34,7 @@ struct member_balance {
     uint64_t period_ms;        /* when the last period began */
     bool is_proposing;
     bool awaits_decision;    /* BALANCER_AWAITS_DECISION was logged, and its end was not */
+    bool awaits_choice;      /* BALANCER_AWAITS_CHOICE was logged, and still holds */
     bool lacks_capacity;     /* the server log says that the plan is on hold */
     enum balance_state said; /* the state that the log was told last */
     struct buffer report;
@@ -47,6 +48,8 @@ void member_balance_received(struct member *member, const struct member_node *no
                              const struct member_message *message);
 /* True if the leader has cluster-rebalance auto. */
 bool member_balance_is_auto(const struct member *member);
+/* map_awaits_sharding_choice(), by this node's options. The member must have a topology. */
+bool member_balance_awaits_choice(const struct member *member);
 void member_balance_free(struct member *member);
 
 #endif

@@ -1,6 +1,7 @@
 #include "core/cluster/member/decisions/config/member_scripts.h"
 
 #include "base/memory.h"
+#include "core/cluster/map/map_databases.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/store/features.h"
@@ -15,22 +16,13 @@ static struct unsafe_window window_of(const struct member *member) {
                                   .length_ms = member->scripts->window_ms};
 }
 
-/* Counts the shards that own slots. */
-static uint16_t count_owners(const struct map *map) {
-    uint16_t count = 0;
-    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
-        count = (uint16_t)(count + (map->shards[shard].slots > 0));
-    }
-    return count;
-}
-
 /* Warns when a second shard gets slots, whichever tool migrated them. Forgets the entries when the
  * node leaves its cluster, so that they do not reach another one. */
 static void follow_owners(struct member *member, struct unsafe_scripts *local) {
     struct member_scripts *scripts = member->scripts;
     const struct map *map = member->map;
     const uint16_t before = scripts->owner_count;
-    scripts->owner_count = count_owners(map);
+    scripts->owner_count = map_owner_count(map);
     if (before > 0 && scripts->owner_count == 0 && map->nodes_count == 1) {
         const struct unsafe_window nothing = {.length_ms = 0};
         unsafe_scripts_expire(&scripts->table, nothing);
@@ -101,7 +93,8 @@ void member_scripts_received(struct member *member, struct span bytes) {
 
 bool member_scripts_hold_balancer(const struct member *member) {
     const struct map *map = member->state.map;
-    if (unsafe_scripts_find_risk(&member->scripts->table, map) == NULL || count_owners(map) != 1) {
+    if (unsafe_scripts_find_risk(&member->scripts->table, map) == NULL ||
+        map_owner_count(map) != 1) {
         return false;
     }
     bool has_peers = member->plan.peers.count > 0;

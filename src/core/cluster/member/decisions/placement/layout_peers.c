@@ -179,7 +179,8 @@ bool layout_form_shard(struct layout *layout) {
 
 void layout_assign_slots(const struct layout *layout) {
     uint16_t primaries[MAP_NODES_MAX];
-    const size_t count = list_primaries(layout->map, primaries);
+    const size_t shards = list_primaries(layout->map, primaries);
+    const size_t count = layout->view->awaits_choice && shards > 1 ? 1 : shards;
     /* The first shard gets the last range, because the unsharded databases follow SLOT_ANCHOR, and
      * a cluster usually shrinks from the end of its list. */
     for (size_t i = 0; i < count; i++) {
@@ -191,4 +192,9 @@ void layout_assign_slots(const struct layout *layout) {
                       layout->changes);
     }
     buffer_append_string(layout->note, "All peers have joined. Assigning the hash slots.");
+    if (count < shards) {
+        buffer_append_string(
+            layout->note,
+            " One shard gets them all, because cluster-sharded-databases is not set.");
+    }
 }

@@ -282,6 +282,7 @@ static void lead(struct member *member) {
         member->placement->standby_down_ms = member->now_ms;
     }
     view.expects_more = is_incomplete && member->now_ms - member->placement->grown_ms < GATHER_MS;
+    view.awaits_choice = member_balance_awaits_choice(member);
     view.has_voters = site_nodes[map->sites.home] < SAFE_VOTERS_MIN ||
                       member_votes_with(member) >= SAFE_VOTERS_MIN;
     struct buffer changes = BUFFER_EMPTY;

@@ -9,7 +9,8 @@
  *  2. A node enters a shard outside the in-sync set, so it is not electable before it has the data.
  *  3. A replaced member leaves a shard with data only after the serving primary has taken it out of
  *     the in-sync set and the reserves. Until then, elections count it as a missing report.
- *  4. Slots are assigned only in a new cluster, and only when all of its nodes are in sync.
+ *  4. Slots are assigned only in a new cluster, and only when all of its nodes are in sync. One
+ *     shard gets them all if the operator has yet to choose sharding.
  *  5. Copies are counted per site. Only the home site forms shards.
  *  6. A complete standby node is not removed, because slot migrations would stop waiting for it.
  *  7. Each completed swap lowers the sum of layout_cost() over all shards, so swapping ends.
@@ -62,6 +63,7 @@ struct planner_view {
     bool holds_swap;       /* the shard's nodes have not had their notice: planner_forecast */
     bool expects_more;     /* further peers are about to join */
     bool has_voters;       /* enough nodes vote to survive the loss of one */
+    bool awaits_choice;    /* map_awaits_sharding_choice() */
 };
 
 /* The planner's state between runs. The caller zeroes it at first, and after a pause. */
