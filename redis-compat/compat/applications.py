@@ -1,4 +1,5 @@
-"""Real applications run under load while a cluster grows from one shard to three. Only database 1 is sharded.
+"""Real applications run under load: on six peers with default settings, and while a cluster that shards only database 1 grows
+from one shard to three.
 
 The programs in ../applications take a role and a standalone port, and exit with an error if anything fails:
 
@@ -17,6 +18,7 @@ import re
 import subprocess
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Callable
@@ -33,6 +35,7 @@ PROGRAMS = {"BullMQ": ("node", "bullmq_jobs.js"), "Laravel": ("php", "laravel.ph
 QUEUES = ("BullMQ", "Laravel", "RQ")
 CACHES = ("Laravel", "cacheops")
 SHARDS = 3
+PEERS = 6
 # Long enough for a busy machine. A longer timeout would slow down the elections when nodes join.
 NODE_TIMEOUT_MS = 5000
 OPTIONS = (*NODE_OPTIONS, "--bind", "127.0.0.1", "--cluster-sharded-databases", "1")
@@ -80,13 +83,13 @@ class Process:
 
 
 class Site:
-    """A cluster with one replica per shard, and the applications that use it."""
+    """A cluster, and the applications that use it."""
 
     def __init__(self, stack: ExitStack, program: str) -> None:
         self.stack, self.program = stack, program
         # pylint: disable-next=consider-using-with
         self.directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="redis-compat-")))
-        self.nodes: list[Server] = []   # each primary is followed by its replica
+        self.nodes: list[Server] = []   # add_shard() puts each primary before its replica
         self.ports: list[int] = []      # their standalone ports
         self.processes: list[Process] = []
 
@@ -129,6 +132,33 @@ class Site:
             self.start(name, "work", self.ports[-2])
         self.start("BullMQ", "work", self.ports[-1])
 
+    def start_peers(self) -> None:
+        """Starts peers that choose no sharded databases, and a worker of each queue at a node of each shard."""
+        ports = [port_pick() for _ in range(PEERS)]
+        self.ports = [port_pick() for _ in ports]
+
+        def start(port: int, standalone_port: int) -> Server:
+            # The first two options restore the defaults that Server overrides.
+            node = Server(self.program, ("--appendonly", "yes", "--save", "3600 1", "--bind", "127.0.0.1",
+                                         "--cluster-peers", " ".join(f"127.0.0.1:{peer}" for peer in ports),
+                                         "--cluster-node-timeout", str(NODE_TIMEOUT_MS),
+                                         "--cluster-standalone-port", str(standalone_port)), "tarn-server", port=port)
+            self.stack.callback(node.kill)
+            return node
+        # A server dies with the thread that has started it.
+        self.nodes = list(self.stack.enter_context(ThreadPoolExecutor(PEERS)).map(start, ports, self.ports))
+        self.wait("the peers form a cluster", lambda: all("cluster_state:ok" in ask(port, "CLUSTER", "INFO") for port in ports))
+        for port in {ask(node.port, "CLUSTER", "MYSHARDID"): port for node, port in zip(self.nodes, self.ports)}.values():
+            for name in QUEUES:
+                self.start(name, "work", port)
+
+    def start_load(self) -> None:
+        """Starts the producers and the caches, and waits until all applications work."""
+        for role, names in (("produce", QUEUES), ("cache", CACHES)):
+            for name in names:
+                self.start(name, role, self.ports[1])
+        self.wait_for_progress()
+
     def migrate_unsharded_databases(self) -> None:
         """Migrates the last slot, and with it database 0, to another shard."""
         def owner() -> int:
@@ -155,7 +185,7 @@ class Site:
         self.wait("the workers exit", lambda: all(process.child.poll() == 0 for process in self.processes))
 
     def verify(self) -> None:
-        """Checks the drained queues, the locks, and the shards that store each database."""
+        """Checks the drained queues and the locks."""
         if repeated := self.jobs("work") - self.jobs("produce"):
             raise SmokeError(f"jobs ran more than once: {sorted(repeated)}")
         port = self.ports[-1]
@@ -166,25 +196,38 @@ class Site:
             key for key in ask(port, "KEYS", "q:" + "?" * 32).split() if ask(port, "STRLEN", key) == str(len("LOCK"))]
         if locks:
             raise SmokeError(f"locks are still held: {locks}")
-        self.wait("one shard has database 0, and all have database 1", lambda: [1, SHARDS] == [
-            sum(f"db{database}:" in ask(node.port, "INFO", "keyspace") for node in self.nodes[::2])
-            for database in (0, 1)])
+        print(f"applications: {self.jobs('work').total()} jobs, {self.jobs('cache').total()} cache checks", flush=True)
 
 
-def applications_through_growth(program: str) -> None:
-    """BullMQ, Laravel, django-cacheops and RQ lose nothing while one shard grows to three"""
+def require_packages() -> None:
+    """Skips the test before any server starts, unless the applications and Node.js are installed."""
     missing = subprocess.run([os.path.join(TOP, "..", "deps", "install"), "--list", "clients", "applications"],
                              capture_output=True, check=False)
     if missing.returncode or missing.stdout:
         raise Skipped("packages are missing: run deps/install clients applications")
-    npm_modules()  # Without Node.js, skip the test before any server starts.
+    npm_modules()
+
+
+def applications_on_default_peers(program: str) -> None:
+    """BullMQ, Laravel, django-cacheops and RQ work unchanged on six peers with default settings"""
+    require_packages()
+    with ExitStack() as stack:
+        site = Site(stack, program)
+        site.start_peers()
+        site.start_load()
+        site.drain()
+        site.verify()
+        for node in site.nodes:
+            expect(ask(node.port, "INFO", "cluster"), r"tarn_cluster_script_failures:0\b")
+
+
+def applications_through_growth(program: str) -> None:
+    """BullMQ, Laravel, django-cacheops and RQ lose nothing while one shard grows to three"""
+    require_packages()
     with ExitStack() as stack:
         site = Site(stack, program)
         site.add_shard()
-        for role, names in (("produce", QUEUES), ("cache", CACHES)):
-            for name in names:
-                site.start(name, role, site.ports[1])
-        site.wait_for_progress()
+        site.start_load()
         for _ in range(SHARDS - 1):
             site.add_shard()
             site.wait_for_progress()
@@ -194,4 +237,6 @@ def applications_through_growth(program: str) -> None:
             expect(tool_run(command_of("BullMQ", "workers", port)), f"workers {len(site.nodes)}\n")
         site.drain()
         site.verify()
-        print(f"applications: {site.jobs('work').total()} jobs, {site.jobs('cache').total()} cache checks", flush=True)
+        site.wait("one shard has database 0, and all have database 1", lambda: [1, SHARDS] == [
+            sum(f"db{database}:" in ask(node.port, "INFO", "keyspace") for node in site.nodes[::2])
+            for database in (0, 1)])

@@ -348,9 +348,9 @@ def pipelines_part(variant, options, differences, tally):
 
 
 def applications_part(options, _differences, tally):
-    """Real applications on a growing cluster."""
-    run = applications.applications_through_growth
-    smoke_tally(run, options.server, "applications: %s" % run.__doc__, tally)
+    """Real applications on a cluster with default settings, and on a growing one."""
+    for run in (applications.applications_on_default_peers, applications.applications_through_growth):
+        smoke_tally(run, options.server, "applications: %s" % run.__doc__, tally)
 
 
 def tables_part(options, differences, tally):
