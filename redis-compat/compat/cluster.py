@@ -538,7 +538,7 @@ def utils_run_cluster(program):
     with lock_run_ports(), tempfile.TemporaryDirectory(prefix="redis-compat-") as folder:
         env = dict(os.environ, TARN_SERVER=os.path.abspath(program), TARN_CLUSTER_FOLDER=folder)
         # A lease lasts longer than a busy machine holds a node up.
-        start = [RUN, "--cluster", "--cluster-node-timeout", "5000"]
+        start = [RUN, "--cluster", "--cluster-node-timeout", "5000", "--cluster-sharded-databases", "0"]
         output = tool_run(start, env=env)
         expect(output, "6 nodes in 3 shards", r"http://127.0.0.1:\d+/", "utils/run --cluster stop")
         port = re.search(r"redis-cli -c -p (\d+)", output).group(1)

@@ -76,7 +76,8 @@ def utils_run_cluster_tls(program: str) -> None:
         environment = _environment(program, folder)
         try:
             output = tool_run([RUN, "--cluster", "--tls", "--cluster-node-timeout", "5000"], env=environment)
-            expect(output, "6 nodes in 3 shards", re.escape(" ".join(_cli_options(folder))))
+            expect(output, r"6 nodes in 1 shard \(and 2 without slots\)", "Use all shards: ",
+                   re.escape(" ".join(_cli_options(folder))))
             port = re.findall(r"redis-cli -c -p (\d+)", output)[0]
             cli = ["redis-cli", *_cli_options(folder)]
             wait_until("a key is set", lambda: tool_run([*cli, "-c", "-p", port, "SET", "key", "value"]) == "OK\n")

@@ -188,6 +188,8 @@ def try_example(engine: Engine) -> None:
     wait("a client is sent to a name", lambda: any(moved.match(pod.ask("get", "key")) for pod in pods))
     for key in keys:
         wait(f"{key} is written", lambda key=key: pods[0].ask("-c", "set", key, key) == "OK")
+    assert "cluster_size:1" in pods[0].ask("cluster", "info").split(), "the operator has not chosen sharding"
+    assert pods[0].run("tarn-entrypoint", "tarn-cluster", "rebalance", "--yes").returncode == 0
     wait("check finds nothing", lambda: pods[0].run("tarn-entrypoint", "tarn-cluster", "check").returncode == 0)
     login = base64.b64encode(f"default:{PASSWORD}".encode()).decode()
     assert "\nredis_up 1\n" in pods[0].run(

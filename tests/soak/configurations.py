@@ -80,6 +80,8 @@ class Documented:
 
     def __init__(self, text: str, has_tls: bool, scale: int, spares: int) -> None:
         self.text = text + (blocks("docs/security.md")["TLS in a cluster"] if has_tls else "")
+        if scale > 1 and "cluster-sharded-databases" not in text:
+            self.text += "cluster-sharded-databases 0\n"
         self.nodes = scale * len(re.findall(r"(?m)^cluster-peers (.*)", text)[0].split()) + spares
 
     @staticmethod
@@ -135,6 +137,8 @@ class Chart:
 
     def __init__(self, has_tls: bool, scale: int) -> None:
         self.values = {"shards": scale, "tls": {"enabled": has_tls, "existingSecret": "certificates"}}
+        if scale > 1:
+            self.values["shardedDatabases"] = "0"
         self.nodes = render("default", json.dumps(self.values))["StatefulSet"]["spec"]["replicas"]
 
     @staticmethod

@@ -16,8 +16,6 @@ x-node: &node
     --cluster-peers, "tarn-0:6379", "tarn-1:6379", "tarn-2:6379",
     --cluster-standalone-port, "6380",
     --cluster-standalone-scope, cluster,
-    # Applies when the cluster is created. Use "1" or none if database 0 has job queues or other multi-key scripts.
-    --cluster-sharded-databases, "0",
     # For a cache, add: --cluster-relaxed, "yes", --maxmemory-policy, allkeys-adaptive,
     # For replica reads, add: --cluster-standalone-replica-reads, "yes", --cluster-replica-reads, lease,
     --write-quorum, "2",

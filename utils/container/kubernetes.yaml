@@ -85,9 +85,6 @@ spec:
             - "6380"
             - --cluster-standalone-scope
             - cluster
-            # Applies when the cluster is created. Use "1" if database 0 has job queues or other multi-key scripts.
-            - --cluster-sharded-databases
-            - "0"
             - --sentinel-port
             - "26379"
             - --cluster-announce-hostname
@@ -162,6 +159,7 @@ spec:
     matchLabels: {app: tarn}
 ---
 # Creates the cluster once all pods respond. Does nothing if the cluster already has its replicas.
+# The first shard gets all slots, so that any application works. README.md says how to use the others.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -187,7 +185,7 @@ spec:
             - -c
             - |
               until redis-cli -h tarn-0.tarn cluster nodes | grep -c slave | grep -qvx '[012]' ||
-                  tarn-cluster create tarn-{0..5}.tarn:6379 --replicas 1 --yes; do
+                  tarn-cluster create tarn-{0..5}.tarn:6379 --replicas 1 --defer-sharding --yes; do
                 sleep 2
               done
           env:

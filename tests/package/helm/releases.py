@@ -187,7 +187,9 @@ class Releases(unittest.TestCase):
     def test_scaling_up_down_and_up_again(self) -> None:
         self.upgrade()
         with self.writer():
-            self.upgrade(shards=2)
+            with self.assertRaisesRegex(Refused, "requires shardedDatabases"):
+                self.upgrade(shards=2)
+            self.upgrade(shards=2, shardedDatabases=0)
             self.wait_for_shards(2, 3)
             with self.assertRaisesRegex(Refused, "tarn-scale drain --shards 1 --replicas 2"):
                 self.upgrade(shards=1)
@@ -215,7 +217,7 @@ class Releases(unittest.TestCase):
 
     def test_scaling_of_interleaved_shards_and_of_replicas_without_persistence(self) -> None:
         self.kubelet.neighbors = 2
-        self.upgrade(shards=2, persistence={"enabled": False}, auth={"password": PASSWORD})
+        self.upgrade(shards=2, shardedDatabases=0, persistence={"enabled": False}, auth={"password": PASSWORD})
         self.wait_for_shards(2, 3)
         self.assertNotEqual(self.pod(0).ask("cluster", "myshardid"), self.pod(1).ask("cluster", "myshardid"))
         with self.writer():
@@ -243,7 +245,7 @@ class Releases(unittest.TestCase):
             for shards in (1, 2):
                 for site in ("east", "west"):
                     use(site)
-                    self.upgrade(shards=shards)
+                    self.upgrade(shards=shards, shardedDatabases=0)
                 self.wait_for_shards(shards, 6)
             with self.assertRaisesRegex(Refused, "only once"):
                 self.upgrade(site={"name": "north"})

@@ -67,7 +67,7 @@ class Templates(unittest.TestCase):
         self.assertEqual(found["StatefulSet/tarn"]["spec"]["replicas"], 3)
         self.assertEqual(found["Service/tarn"]["spec"]["ports"],
                          [{"name": "tcp-redis", "port": 6379, "targetPort": "standalone"}])
-        self.assertLessEqual({"write-quorum 2", "cluster-copies 3", "cluster-sharded-databases 0", "cluster-relaxed no",
+        self.assertLessEqual({"write-quorum 2", "cluster-copies 3", "cluster-relaxed no",
                               "cluster-standalone-scope cluster", "cluster-standalone-replica-reads no"}, self.options(found))
         self.assertEqual(found["StatefulSet/tarn"], self.render()["StatefulSet/tarn"], "each upgrade would restart pods")
 
@@ -83,8 +83,10 @@ class Templates(unittest.TestCase):
 
     def test_the_server_and_the_hook_get_the_sharded_databases_unless_an_option_sets_them(self) -> None:
         for values, wanted in {"shardedDatabases=none": ["none"], r"shardedDatabases=0\,2-5": ["0,2-5"],
-                               "shardedDatabases=null,replicaReads=null,site=null": ["0"],
-                               "commonConfiguration=cluster-databases 4": [], "extraFlags={--cluster-databases 4}": []}.items():
+                               "shards=1": [], "shards=2,shardedDatabases=0": ["0"],
+                               "shardedDatabases=null,replicaReads=null,site=null": [],
+                               "shards=2,commonConfiguration=cluster-databases 4": [],
+                               "shards=2,extraFlags={--cluster-databases 4}": []}.items():
             found = self.render("--set", values)
             hook = " ".join(found["Job/tarn-check"]["spec"]["template"]["spec"]["containers"][0]["args"])
             for text in (found["ConfigMap/tarn"]["data"]["tarn.conf"], hook):
@@ -93,7 +95,13 @@ class Templates(unittest.TestCase):
     def test_the_server_accepts_the_options_of_the_compose_file(self) -> None:
         words = yaml.safe_load((TOP / "utils/container/compose.yaml").read_text())["x-node"]["command"]
         effective = subprocess.check_output([os.environ["TARN_SERVER"], *words, "--print-config"], text=True)
-        self.assertLessEqual({"cluster-sharded-databases 0", "cluster-standalone-scope cluster"}, set(effective.splitlines()))
+        self.assertIn("cluster-standalone-scope cluster", effective.splitlines())
+        self.assertNotIn("--cluster-sharded-databases", words)
+
+    def test_only_an_explicit_write_quorum_of_1_is_asynchronous(self) -> None:
+        for value, wanted in {"auto": [], "1": ["1"], "2": ["2"]}.items():
+            found = self.render("--set", f"shards=2,shardedDatabases=0,replica.replicaCount=1,writeQuorum={value}")
+            self.assertEqual(re.findall(r"(?m)^write-quorum (.*)", found["ConfigMap/tarn"]["data"]["tarn.conf"]), wanted)
 
     def test_the_checksum_of_supplied_passwords_has_a_secret_salt(self) -> None:
         for values in ("auth.password=a", "architecture=standalone,auth.acl.users[0].username=u,auth.acl.users[0].password=a"):
@@ -129,7 +137,7 @@ class Templates(unittest.TestCase):
                 "architecture=standalone,shards=2": "architecture=replication", "shards=100": "300 pods.*255",
                 "auth.existingSecretAlternateClusterKey=next": "requires auth.existingSecret",
                 "auth.alternatePassword=a,commonConfiguration=user default off": "replace the default user",
-                "shardedDatabases=all": "shardedDatabases", "shardedDatabases=10-9": "lower number",
+                "shards=2": "requires shardedDatabases", "shardedDatabases=all": "shardedDatabases", "shardedDatabases=10-9": "lower number",
                 "sentinel.enabled=true,service.ports.sentinel=6379": "must differ",
                 "backup.enabled=true,backup.schedule=daily": "not a cron schedule",
                 "resources.limits.memory=512m": "resources.limits.memory.*thousandths",
@@ -150,7 +158,7 @@ class Templates(unittest.TestCase):
                 self.render("--set", site, "--set", values)
 
     def test_unusual_but_valid_values_are_accepted(self) -> None:
-        for values in ("shards=85,backup.schedule=@daily,resources=null,service.ports.sentinel=6379",
+        for values in ("shards=85,shardedDatabases=0,backup.schedule=@daily,resources=null,service.ports.sentinel=6379",
                        "backup.schedule=*/5 1-3 ? * MON-fri,resources.limits.memory=1.5Gi,jobResources.limits.memory=500M"):
             self.assertIn("CronJob/tarn-backup", self.render("--set", f"backup.enabled=true,{values}"))
 

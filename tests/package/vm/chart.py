@@ -167,7 +167,7 @@ def lose_volume(cluster: Cluster) -> None:
 
 def add_shard(cluster: Cluster) -> None:
     step("a second shard joins, and gets slots")
-    cluster.deploy("current", "--set=shards=2")
+    cluster.deploy("current", "--set=shards=2,shardedDatabases=0")
     cluster.wait_for_shards(2)
 
 

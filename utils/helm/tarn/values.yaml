@@ -6,12 +6,13 @@ architecture: replication
 shards: 1
 # Databases that are distributed across the shards: numbers and ranges such as "0,2-5", or "none". Every other database
 # stays on one shard. Job queues and other applications with multi-key scripts need an unsharded database, and cluster
-# clients need a sharded database 0. To change this after installation, see README.md.
-shardedDatabases: "0"
+# clients need a sharded database 0. Required if shards is above 1. To change this after installation, see README.md.
+shardedDatabases: ""
 replica:
   # Replicas per shard. A cluster needs at least three pods in total.
   replicaCount: 2
-# Nodes that must have a write before it is acknowledged. "auto" is 2, or 1 with one replica per shard.
+# Nodes that must have a write before it is acknowledged. "auto" is 2. With one replica per shard, it is the server's
+# "auto", which waits for that replica while it is in sync.
 writeQuorum: auto
 # Send pipelines, MGET, MSET and DEL to their shards in parallel. Recommended for caches: pipelined writes are much
 # faster, but these commands are no longer atomic across shards, and order is preserved only per key.

@@ -46,7 +46,12 @@ cluster-replica-reads {{ .Values.replicaReads.consistency | default "lease" }}
 cluster-preferred-endpoint-type hostname
 cluster-require-full-coverage no
 cluster-rebalance auto
-write-quorum {{ kindIs "string" .Values.writeQuorum | ternary (min 2 .Values.replica.replicaCount) .Values.writeQuorum }}
+{{- /* With one replica, the server's default applies. Images of 0.5.0 cannot parse "write-quorum auto". */}}
+{{- if not (kindIs "string" .Values.writeQuorum) }}
+write-quorum {{ .Values.writeQuorum }}
+{{- else if gt (int .Values.replica.replicaCount) 1 }}
+write-quorum 2
+{{- end }}
 {{- end }}
 {{- if .Values.sentinel.enabled }}
 sentinel-{{ $port }} 26379
@@ -56,12 +61,16 @@ sentinel-name {{ .Values.sentinel.masterSet }}
 {{ .Values.commonConfiguration }}
 {{- end }}
 
-{{/* The value shardedDatabases. Empty for a single node, or if the user's own options choose the databases.
+{{/* Not empty if the user's own options choose the sharded databases. */}}
+{{- define "tarn.optionsChooseDatabases" -}}
+{{- print .Values.commonConfiguration "\n" (join "\n" .Values.extraFlags) | regexFind `(?im)^\s*(--)?cluster-(sharded-)?databases\b` }}
+{{- end }}
+
+{{/* The value shardedDatabases. Empty if it is not set, for a single node, or if options choose the databases.
      With --reuse-values, a release of an earlier chart has no such value. */}}
 {{- define "tarn.shardedDatabases" -}}
-{{- $options := print .Values.commonConfiguration "\n" (join "\n" .Values.extraFlags) }}
-{{- if and (include "tarn.isCluster" .) (not (regexMatch `(?im)^\s*(--)?cluster-(sharded-)?databases\b` $options)) }}
-{{- .Values.shardedDatabases | default "0" }}
+{{- if and (include "tarn.isCluster" .) (not (include "tarn.optionsChooseDatabases" .)) (not (kindIs "invalid" .Values.shardedDatabases)) }}
+{{- .Values.shardedDatabases }}
 {{- end }}
 {{- end }}
 

@@ -33,6 +33,9 @@
 {{- if gt (include "tarn.pods" . | int) 255 }}
   {{- fail (printf "shards and replica.replicaCount result in %s pods, but cluster-peers allows at most 255." (include "tarn.pods" .)) }}
 {{- end }}
+{{- if and (gt (int .Values.shards) 1) (not (or (include "tarn.shardedDatabases" .) (include "tarn.optionsChooseDatabases" .))) }}
+  {{- fail "shards above 1 requires shardedDatabases, because Lua scripts cannot span shards. Set it to 0 to shard database 0, or to a database such as 8 that no job queue or other application with scripts uses. For an existing cluster, tarn-cluster databases shows the current value." }}
+{{- end }}
 {{- if and .Values.sentinel.enabled (eq (int .Values.service.ports.redis) (int .Values.service.ports.sentinel)) }}
   {{- fail "service.ports.redis and service.ports.sentinel must differ." }}
 {{- end }}
