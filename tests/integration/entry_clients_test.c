@@ -5,7 +5,7 @@
 
 #define NODES 3
 #define MIB ((size_t)1024 * 1024)
-#define PUBLISHING "EVAL redis.call(ARGV[1],'ch',ARGV[2]) 1"
+#define PUBLISHING "EVAL redis.call('%s','ch',ARGV[1]) 1 %s %d"
 
 static struct server nodes[NODES];
 
@@ -47,7 +47,7 @@ static int publish_round(redisContext *client, const char *command, int number) 
         redisAppendCommand(client, "SET %s 1", keys[i]);
         redisAppendCommand(client, "%s ch %d", command, number++);
         redisAppendCommand(client, "EXEC");
-        redisAppendCommand(client, PUBLISHING " %s %s %d", keys[i], command, number++);
+        redisAppendCommand(client, PUBLISHING, command, keys[i], number++);
     }
     redisAppendCommand(client, "%s ch %d", command, number++);
     drain(client, 5 * UNIT_COUNT(keys) + 1);
@@ -55,7 +55,7 @@ static int publish_round(redisContext *client, const char *command, int number) 
         redisAppendCommand(client, "MULTI");
         for (size_t i = 0; i < UNIT_COUNT(keys); i++) {
             redisAppendCommand(client, "MSET a 1 c 2");
-            redisAppendCommand(client, PUBLISHING " %s %s %d", keys[i], command, number++);
+            redisAppendCommand(client, PUBLISHING, command, keys[i], number++);
             if (plain) {
                 redisAppendCommand(client, "%s ch %d", command, number++);
             }
