@@ -234,7 +234,7 @@ class Choice(Scripts, PeersCase):
         return self.peers
 
     def test_one_shard_keeps_all_slots_until_the_operator_chooses(self) -> None:
-        first, _, last = self.start_peers(3)
+        first, last = self.start_peers(3)[0], self.peers[-1]
         wait_until("the balancer waits", lambda: "choose sharding" in str(last.ask("CLUSTER", "REBALANCE")))
         wait_until("each node logs the choice", lambda: all(
             "until you choose sharding" in pathlib.Path(peer.directory + ".log").read_text(encoding="utf-8") for peer in self.peers))
@@ -260,3 +260,6 @@ class Choice(Scripts, PeersCase):
         self.assertIn("spreads database 0", self.tool("create", first, second, "--dry-run"))
         self.assertNotIn("spreads", self.tool("create", first, second, "--defer-sharding", "--yes"))
         self.assertEqual([len(own_row(node).slots) for node in (first, second)], [16384, 0])
+        first.ask("CLUSTER", "FLUSHSLOTS")
+        wait_until("no slot has an owner", lambda: b"cluster_slots_assigned:0" in second.ask("CLUSTER", "INFO"))
+        self.assertEqual(self.tool("heal", "--dry-run").count("becomes the owner"), 1)

@@ -140,7 +140,8 @@ def free_slots(cluster: Cluster) -> Slots:
         else:
             empty.append(slot)
     holders[""] = plan.Holder(tuple(empty))
-    for move in plan.drain(sharding_choice.targets(cluster, holders), "", cluster.keys):
+    # An owner of only some slots shows that the operator has already chosen sharding.
+    for move in plan.drain(holders if any(cluster.owners) else sharding_choice.targets(cluster, holders), "", cluster.keys):
         given.setdefault(move.target, []).extend(move.slots)
     return given
 
