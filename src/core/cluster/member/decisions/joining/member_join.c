@@ -45,12 +45,17 @@ static struct raft_id group_of(const struct member *member) {
     return member->file.group;
 }
 
-static bool may_tell(struct member *member, struct member_node *node) {
-    if (node->joining->told_ms != 0 && member->now_ms - node->joining->told_ms < TELL_MS) {
+/* Returns whether a message may be repeated now, and then notes the time in `told_ms`. */
+static bool may_repeat(const struct member *member, uint64_t *told_ms) {
+    if (*told_ms != 0 && member->now_ms - *told_ms < TELL_MS) {
         return false;
     }
-    node->joining->told_ms = member->now_ms;
+    *told_ms = member->now_ms;
     return true;
+}
+
+static bool may_tell(const struct member *member, struct member_node *node) {
+    return may_repeat(member, &node->joining->told_ms);
 }
 
 /* Invites a node of an absorbed group to join. After a recovery, the report goes first, because the
@@ -579,7 +584,7 @@ static bool meet_step(struct member *member, struct member_meet *meet) {
     if (node->group_nodes != 0 && is_smaller(member, node)) {
         meet->is_proposed = true;
         begin_propose(member, &node->group, &meet->contact);
-    } else if (may_tell(member, node)) {
+    } else if (may_repeat(member, &meet->told_ms)) {
         /* The other end may not know how large this group is, nor this one how large that is: who
          * is told to meet back says hello until the smaller one knows. */
         member_hello_send(member, node);

@@ -12,6 +12,7 @@ struct member_meet {
     bool is_back; /* the other node has asked: it is told what is wrong, no ticket is */
     struct member_contact contact;
     uint64_t deadline_ms;
+    uint64_t told_ms; /* when the other node was last asked; 0: never */
     bool is_proposed;
     bool old_data_wins;
     bool is_denied; /* the login has failed: member_login.h */
