@@ -6,6 +6,7 @@
 #include "core/cluster/member/decisions/sites/member_sites.h"
 #include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/cluster/member/group/member_group.h"
+#include "core/cluster/member/observation/member_lag.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/safety/fitness.h"
 #include "core/cluster/member/safety/member_stop.h"
@@ -548,7 +549,7 @@ uint64_t member_coming_ms(const struct member *member, const struct member_node 
     }
     if (node->replica->is_follower) {
         bool is_behind =
-            node->replica->position < node->mate->mark ||
+            node->replica->position < node->mate->mark || !member_lag_admits(member, node, true) ||
             (node->mate->heir_reading != 0 && node->replica->position < node->mate->heir_mark);
         /* After a full copy, a replica reports no position until its snapshot is on disk. */
         return !is_behind ? 0 : node->replica->position == 0 ? member->now_ms : received_ms(node);
