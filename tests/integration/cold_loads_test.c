@@ -305,7 +305,7 @@ START_TEST(move_to_a_small_target_drives_no_warm_value_out) {
     const struct cold_keys moved = {.prefix = "{t}", .count = 1000, .value_bytes = 16384};
     const struct cold_keys own = {.prefix = "{b}", .count = 100, .value_bytes = 4096};
     struct server nodes[] = {server_start(PLAIN, CLUSTER, NULL),
-                             server_start(SMALL, CLUSTER, "--workers 2", NULL)};
+                             server_start(SMALL, CLUSTER, "--workers 2 --maxmemory 16mb", NULL)};
     redisContext *source = server_connect(&nodes[0]);
     redisContext *target = server_connect(&nodes[1]);
     nodes_meet(nodes, 2);

@@ -112,7 +112,7 @@ END_TEST
 /* The frozen replica has the read in its socket when it wakes. While its lease lasts, the other
  * replica has the write already, and must not show it. */
 START_TEST(a_frozen_replica_loses_its_lease_before_any_client_hears_of_a_write) {
-    struct shard shard = shard_start(_i, LEASE, 2);
+    struct shard shard = shard_start(_i, LEASE " --write-quorum 1", 2);
     for (long number = 0; number < 2; number++) {
         expect_fresh(shard.clients[1], number);
         expect_fresh(shard.clients[2], number);

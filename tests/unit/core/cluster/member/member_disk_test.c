@@ -271,6 +271,8 @@ END_TEST
 
 START_TEST(a_replica_without_its_link_leaves_the_in_sync_set_until_it_catches_up) {
     form_current_shard(3, 3, (uint16_t)_i);
+    world->is_asynchronous = true; /* member_lag_test.c covers write-quorum auto. */
+    world_settings(&world->nodes[0]);
     world->is_data_cut[0][2] = true;
     pass_ms(2000);
     ck_assert(in_sync(&world->nodes[0], &world->nodes[2]));
@@ -304,6 +306,7 @@ START_TEST(a_leader_without_a_wal_does_not_elect_itself_while_a_newer_copy_loads
     world = world_new(world_seed, 3);
     world->network.keeps_order = true;
     world->quorum = 1;
+    world->is_asynchronous = true; /* as without a WAL */
     world->voters = 3;
     for (size_t i = 0; i < world->count; i++) {
         world->nodes[i].features = FEATURES_KNOWN;

@@ -1053,6 +1053,8 @@ START_TEST(a_node_that_is_to_stop_waits_for_no_vote_of_a_dead_one) {
         world_turn(world);
     }
     world_stop(&world->nodes[1], false);
+    /* world_stop() draws whether the node refuses connections or is only silent. */
+    member_link_down(primary->member, &world->nodes[1].id, true, world_clock(primary));
     ck_assert_str_eq(await(), "ERR The cluster no longer has a leader");
     end();
 }
@@ -1139,6 +1141,7 @@ START_TEST(a_smaller_quorum_counts_once_all_hold_what_the_larger_one_acknowledge
     AWAIT(quorum_of(&world->nodes[0]) == 2);
     pass_while_late_ms(&world->nodes[2], 1000);
     world->quorum = 1;
+    world->is_asynchronous = true;
     configure(&world->nodes[0], 3000, false); /* The late replica must not count as stalled. */
     pass_while_late_ms(&world->nodes[2], 3000);
     ck_assert_uint_eq(quorum_of(&world->nodes[0]), 2);
@@ -1238,6 +1241,7 @@ static void form_two_clusters(struct node **old, struct node **other) {
     world_stop(*old, false);
     pass_ms(3000);
     world->is_overridden = true;
+    world->is_asynchronous = true; /* Each cluster will lack the writes of the other. */
     member_override((*other)->member, TICKET, world_clock(*other));
     ck_assert_str_eq(await(), "");
     world_start(*old);
