@@ -296,7 +296,7 @@ END_TEST
 
 /* ---- a cluster ---- */
 
-#define NODE "--cluster-node-timeout 3000 --appendonly yes"
+#define NODE "--cluster-node-timeout 3000 --appendonly yes --write-quorum 1"
 
 static void ask_node(const struct server *node, const char *answer, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

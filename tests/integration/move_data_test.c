@@ -136,7 +136,8 @@ END_TEST
 /* The target's replica stands still, but stays in the in-sync set. */
 START_TEST(writers_are_slowed_and_no_slot_is_handed_over_while_a_replica_lacks_the_data) {
     struct server nodes[3];
-    start_cluster(nodes, (const char *[]){NULL, NULL, NULL}, 3);
+    const char *asynchronous = "--write-quorum 1";
+    start_cluster(nodes, (const char *[]){asynchronous, asynchronous, asynchronous}, 3);
     add_replica_to_target(nodes);
     move(&nodes[1], "3300 3300");
     node_expect_soon(&nodes[1], "+OK", "SET b early");

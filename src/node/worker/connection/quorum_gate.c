@@ -1,5 +1,6 @@
 #include "node/worker/connection/quorum_gate.h"
 
+#include "base/compare.h"
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/units.h"
@@ -73,6 +74,8 @@ struct quorum_gate {
 };
 
 #define MARKS_MIN 8
+/* A larger array of marks is freed after use, so that an idle client does not keep it. */
+#define MARKS_KEPT_MAX 64
 #define NOT_LEASED (-1)
 #define UNKNOWN_OUTCOME "NOQUORUM %s did not acknowledge the write in time: the outcome is unknown"
 #define NOT_HELD                                                                                   \
@@ -136,6 +139,15 @@ static void marks_add(struct quorum_gate *gate, const struct held_reply *mark) {
         gate->marks = memory_realloc(gate->marks, gate->marks_capacity * sizeof(*gate->marks));
     }
     gate->marks[gate->marks_count++] = *mark;
+}
+
+static void marks_clear(struct quorum_gate *gate) {
+    gate->marks_count = 0;
+    if (gate->marks_capacity > MARKS_KEPT_MAX) {
+        memory_free(gate->marks);
+        gate->marks = nullptr;
+        gate->marks_capacity = 0;
+    }
 }
 
 /* Gives one mark to all output that was on its way to the log's gate. */
@@ -445,10 +457,31 @@ static struct held_output *output_take(struct connection *connection) {
     return output;
 }
 
-static bool log_holds(const struct node *node, const struct held_reply *reply) {
+/* Returns the WAL offset that the reply waits for. While this node's WAL fails, reads continue as
+ * at the log's gate, unless they have an explicit quorum. */
+static uint64_t awaited_position(const struct node *node, const struct held_reply *reply) {
     const struct oplog *log = node_state(node)->log;
-    return !node_state(node)->log_gates || oplog_safe_position(log) >= reply->position ||
-           (reply->members <= 1 && !reply->has_written && oplog_error(log) != 0);
+    if (reply->has_written || (reply->members > 1 && reply->members != WRITE_QUORUM_HEIRS) ||
+        !node_state(node)->log_gates || LIKELY(oplog_error(log) == 0) ||
+        reply->position == UINT64_MAX) {
+        return reply->position;
+    }
+    const uint64_t safe = oplog_safe_position(log);
+    return SMALLER(safe, reply->position);
+}
+
+static bool log_holds(const struct node *node, const struct held_reply *reply) {
+    return !node_state(node)->log_gates ||
+           oplog_safe_position(node_state(node)->log) >= awaited_position(node, reply);
+}
+
+/* Returns the error of this node's WAL if that keeps a write under write-quorum auto from being
+ * acknowledged, or else 0. The replicas are then not to blame. */
+static int log_failure_of(const struct node *node, const struct held_reply *reply) {
+    return reply->members == WRITE_QUORUM_HEIRS && reply->has_written &&
+                   reply->position != UINT64_MAX && !log_holds(node, reply)
+               ? oplog_error(node_state(node)->log)
+               : 0;
 }
 
 /* What was read is confirmed, if it has to be. */
@@ -471,7 +504,7 @@ static bool is_held(struct worker *worker, const struct held_reply *reply) {
     bool is_synced = state->log_gates && oplog_syncs_always(state->log);
     if (reply->members > 1 &&
         (reply->position == UINT64_MAX ||
-         node_quorum_position(node, reply->members, is_synced) < reply->position)) {
+         node_quorum_position(node, reply->members, is_synced) < awaited_position(node, reply))) {
         return false;
     }
     if (!log_holds(node, reply)) {
@@ -539,11 +572,11 @@ static void take(struct worker *worker, struct connection *connection) {
     if (list_is_empty(&gate->outputs) && all_may_pass(worker, gate)) {
         connection->waits.answered = connection->commands;
         gate->passed = marked_end(gate);
-        gate->marks_count = 0;
+        marks_clear(gate);
         return;
     }
     struct held_output *output = output_take(connection);
-    gate->marks_count = 0;
+    marks_clear(gate);
     if (list_is_empty(&gate->outputs)) {
         list_push_back(&worker->quorum_gates, &gate->link);
     }
@@ -557,9 +590,13 @@ static void take(struct worker *worker, struct connection *connection) {
 
 /* ---- passing ---- */
 
+static const struct held_output *first_output(const struct quorum_gate *gate) {
+    return LIST_ENTRY(gate->outputs.next, struct held_output, link);
+}
+
 /* The reply before which none may leave. */
 static const struct held_reply *first_held(const struct quorum_gate *gate) {
-    const struct held_output *output = LIST_ENTRY(gate->outputs.next, struct held_output, link);
+    const struct held_output *output = first_output(gate);
     return &output->items[output->next];
 }
 
@@ -611,15 +648,16 @@ static void drop_messages(struct connection *connection, const struct reply *pus
     }
 }
 
-/* The log has failed under the earlier output, which ends at `end`. Each of its replies gets the
- * error of the log's gate. */
-static void deny_earlier_output(struct connection *connection, const struct held_output *output,
-                                struct reply_mark end, int error) {
-    struct reply earlier;
-    reply_init(&earlier, output->reply.protocol);
-    reply_append_part(&earlier, &output->reply, (struct reply_mark){0}, end);
-    gate_deny_each(connection, &earlier, error);
-    reply_free(&earlier);
+/* The log has failed under this part of the output. Each of its replies gets the error of the log's
+ * gate. */
+static void deny_for_log(struct connection *connection, const struct held_output *output,
+                         struct reply_mark begin, const struct held_reply *reply) {
+    const int error = oplog_error(node_state(connection->home->node)->log);
+    struct reply part;
+    reply_init(&part, output->reply.protocol);
+    reply_append_part(&part, &output->reply, begin, reply->end);
+    gate_deny_each(connection, &part, error == 0 ? EIO : error); /* 0: it has just recovered */
+    reply_free(&part);
 }
 
 /* The first held reply is due: in its place comes an error, if what it shows needs the quorum. A
@@ -634,10 +672,8 @@ static void give_up(struct connection *connection, const struct held_output *out
         reply_append_part(&connection->reply, &output->reply, begin, reply->end);
         return;
     }
-    if (reply->is_earlier) {
-        const int error =
-            oplog_error(node_state(node)->log); /* 0: the log has recovered just now */
-        deny_earlier_output(connection, output, reply->end, error == 0 ? EIO : error);
+    if (reply->is_earlier || log_failure_of(node, reply) != 0) {
+        deny_for_log(connection, output, begin, reply);
         return;
     }
     if (reply->is_push) {
@@ -670,10 +706,16 @@ static bool waits_for_log(struct worker *worker, const struct held_reply *reply)
            oplog_error(node_state(node)->log) == 0;
 }
 
-/* Whether a reply that may not pass is to be given up. A node that is no primary any more has no
- * members that could confirm anything. A primary's own watermark rises by itself. */
-static bool is_due(struct worker *worker, const struct held_reply *reply) {
+/* Whether the output's next reply, which may not pass, is to be given up. A node that is no primary
+ * any more has no members that could confirm anything. A primary's own watermark rises by
+ * itself. */
+static bool is_due(struct worker *worker, const struct held_output *output) {
     const struct node *node = worker->node;
+    const struct held_reply *reply = &output->items[output->next];
+    if (log_failure_of(node, reply) != 0 &&
+        worker->executor.clock_us() - output->since_us >= (int64_t)GATE_FAILURE_MS * US_PER_MS) {
+        return true;
+    }
     if (reply->watermark == WATERMARK_TOLD && reply->readers <= 1) {
         return reply->term != atomic_load(&read_leases_of(node)->term) ||
                reply->due_us <= clock_monotonic_us();
@@ -718,7 +760,7 @@ static bool pass_output(struct worker *worker, struct connection *connection,
             output->next == 0 ? (struct reply_mark){0} : output->items[output->next - 1].end;
         if (may_pass(worker, reply)) {
             reply_append_part(&connection->reply, &output->reply, begin, reply->end);
-        } else if (is_due(worker, reply)) {
+        } else if (is_due(worker, output)) {
             give_up(connection, output, begin, reply);
         } else {
             return false;
@@ -788,7 +830,7 @@ struct wait_span quorum_gate_current_wait(const struct connection *connection) {
     const struct quorum_gate *gate = connection->quorum;
     return (struct wait_span){
         .cause = gate->lacks_log ? WAIT_FOR_LOG : WAIT_FOR_QUORUM,
-        .since_us = LIST_ENTRY(gate->outputs.next, struct held_output, link)->since_us,
+        .since_us = first_output(gate)->since_us,
     };
 }
 
@@ -827,7 +869,7 @@ void quorum_gate_open_step(struct worker *worker) {
         if (connection->is_away) {
             continue;
         }
-        if (may_pass(worker, reply) || is_due(worker, reply)) {
+        if (may_pass(worker, reply) || is_due(worker, first_output(connection->quorum))) {
             connection_mark_output(connection);
         } else if (connection->quorum->lacks_log) {
             look_at_log(worker, connection->quorum);
