@@ -98,7 +98,8 @@ class Migrations(Setup):
 
     def test_a_full_cache_migrates_without_access_to_keys_and_functions(self) -> None:
         cache = "--maxmemory-policy", "allkeys-lru", "--maxmemory"
-        self.redis, tarn = self.start_redis(*cache, "1gb"), self.start_redis(*cache, "1", program=TARN_SERVER)
+        self.redis, tarn = self.start_redis(*cache, "1gb"), self.start_redis(*cache, "1gb", program=TARN_SERVER)
+        at(tarn).ask("CONFIG", "SET", "maxmemory", 1)
         redis, words = at(self.redis), [self.redis, "--tarn", tarn]
         redis.ask("FUNCTION", "LOAD", LIBRARY)
         redis.ask("FUNCTION", "LOAD", PICKY_LIBRARY % redis.text("EVAL", "return redis.REDIS_VERSION", 0))
