@@ -57,6 +57,7 @@ import tls
 import tracking
 import transactions
 import undo
+import write_quorum
 from peers import TARN, Program, peers_find
 from rows import ROWS, TARGETS
 from server import Refused, compile_command, store_start
@@ -76,7 +77,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run, "saving": saving.run,
     "cold-scale": cold_scale.run, "compare": compare.run, "pipelines": pipelines.run, "misses": misses.run,
     "aging": aging.run, "neighbors": neighbors.run, "compression": compression_rows.run, "held": held.run,
-    "renames": renames.run, "search": search.run}
+    "renames": renames.run, "search": search.run, "write-quorum": write_quorum.run}
 
 
 class Bench:

@@ -49,18 +49,17 @@ def join(replica: Server, primary: Server, bus_port: int) -> None:
 
 
 @contextlib.contextmanager
-def shard_start(binary: str, mode: str) -> Iterator[Shard]:
+def shard_start(binary: str, *options: str) -> Iterator[Shard]:
     """The primary comes first."""
     ports = [free_port() for _ in range(3)]
     with contextlib.ExitStack() as stack:
         nodes = [stack.enter_context(store_start(binary, os.sched_getaffinity(0), extra=(
-            "--cluster-enabled", "yes", "--cluster-port", str(port), "--cluster-node-timeout", "5000",
-            "--cluster-replica-reads", mode))) for port in ports]
+            "--cluster-enabled", "yes", "--cluster-port", str(port), *options))) for port in ports]
         nodes[0].ask("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
         for node in nodes[1:]:
             join(node, nodes[0], ports[0])
         wait_for(lambda: nodes[0].ask("SET", "hot", VALUE) == "OK")
-        wait_for(lambda: mode != "lease" or "leases_granted:2" in nodes[0].ask("INFO", "cluster"))
+        wait_for(lambda: "lease" not in options or "leases_granted:2" in nodes[0].ask("INFO", "cluster"))
         yield nodes
 
 
@@ -134,7 +133,8 @@ ROWS: tuple[tuple[str, Callable[[Shard], float]], ...] = (
 def run(bench) -> None:  # type: ignore[no-untyped-def]
     """The table. The two shards are measured in turns."""
     print(f"\nreads at replicas\n{'':<38}{MODES[0]:>9}{MODES[1]:>9}", flush=True)
-    with shard_start(bench.tarn, MODES[0]) as stale, shard_start(bench.tarn, MODES[1]) as lease:
+    options = ("--cluster-node-timeout", "5000", "--cluster-replica-reads")
+    with shard_start(bench.tarn, *options, MODES[0]) as stale, shard_start(bench.tarn, *options, MODES[1]) as lease:
         for name, measure in ROWS:
             rounds = [(measure(stale), measure(lease)) for _ in range(bench.rounds)]
             print(f"{name:<38}" + "".join(f"{statistics.median(figures):>9.2f}" for figures in zip(*rounds)),
