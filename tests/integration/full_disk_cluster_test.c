@@ -116,16 +116,47 @@ START_TEST(a_primary_whose_disk_is_full_hands_over_by_itself) {
 }
 END_TEST
 
-/* No file of the process may be written to any more. */
+/* Makes every write of the node to a file fail, and returns a client whose last write has
+ * failed. */
+static redisContext *break_disk(const struct server *node) {
+    const struct rlimit none = {.rlim_cur = 0, .rlim_max = RLIM_INFINITY};
+    ck_assert_int_eq(prlimit(node->pid, RLIMIT_FSIZE, &none, nullptr), 0);
+    redisContext *client = server_connect(node);
+    write_until_refused(client);
+    return client;
+}
+
 START_TEST(a_primary_whose_disk_fails_is_replaced) {
     struct shard shard;
     if (!shard_start(&shard, "", NULL)) {
         return;
     }
-    struct rlimit none = {.rlim_cur = 0, .rlim_max = RLIM_INFINITY};
-    ck_assert_int_eq(prlimit(shard.nodes[0].pid, RLIMIT_FSIZE, &none, NULL), 0);
-    redisContext *client = server_connect(&shard.nodes[0]);
-    write_until_refused(client);
+    redisFree(break_disk(&shard.nodes[0]));
+    expect_written_by_replica(&shard);
+    shard_stop(&shard);
+}
+END_TEST
+
+START_TEST(a_primary_without_replicas_serves_reads_while_its_disk_fails) {
+    struct server node = node_start("--write-quorum-timeout 0");
+    ck_assert_str_eq(node_ask(&node, "CLUSTER ADDSLOTSRANGE 0 16383").bytes, "+OK");
+    node_expect_soon(&node, "+OK", "SET key value");
+    redisContext *client = break_disk(&node);
+    ck_assert_int_eq(client_ask(client, "DBSIZE").bytes[0], ':');
+    redisFree(client);
+    server_kill(&node);
+    server_remove_folder(node.folder);
+}
+END_TEST
+
+/* The planned failover waits for held replies, and these have no timeout here. */
+START_TEST(held_replies_do_not_keep_a_primary_whose_disk_fails) {
+    struct shard shard;
+    if (!shard_start(&shard, "--write-quorum-timeout 0", nullptr)) {
+        return;
+    }
+    redisContext *client = break_disk(&shard.nodes[0]);
+    ck_assert_int_eq(client_ask(client, "DBSIZE").bytes[0], ':');
     redisFree(client);
     expect_written_by_replica(&shard);
     shard_stop(&shard);
@@ -195,6 +226,8 @@ int main(void) {
         a_replica_takes_over_what_the_disk_of_its_primary_does_not_take,
         a_primary_whose_disk_is_full_hands_over_by_itself,
         a_primary_whose_disk_fails_is_replaced,
+        a_primary_without_replicas_serves_reads_while_its_disk_fails,
+        held_replies_do_not_keep_a_primary_whose_disk_fails,
         a_replica_without_room_is_refused_as_successor,
         a_primary_serves_when_only_a_replica_without_room_is_left,
     };
