@@ -303,6 +303,16 @@ START_TEST(by_default_writes_continue_without_a_stalled_replica) {
 }
 END_TEST
 
+START_TEST(a_primary_names_a_replica_that_lacks_its_appendfsync) {
+    struct server nodes[SHARD_NODES];
+    shard_start(nodes, 1, "--appendonly yes --appendfsync no");
+    ck_assert_str_eq(node_ask(&nodes[0], "CONFIG SET appendfsync always").bytes, "+OK");
+    expect_of_shard(nodes, 1, "OK", "SET key value");
+    server_expect_log(&nodes[0], "appendfsync always like this primary");
+    nodes_stop(nodes, SHARD_NODES);
+}
+END_TEST
+
 /* A demoted primary has no replicas to wait for. That must not release its replies. */
 START_TEST(a_demoted_primary_does_not_acknowledge_its_held_replies) {
     struct server nodes[SHARD_NODES];
@@ -749,6 +759,7 @@ int main(void) {
     tcase_add_test(automatic, by_default_a_reply_waits_for_every_in_sync_replica_if_there_is_a_wal);
     tcase_add_test(automatic, by_default_writes_continue_without_a_stalled_replica);
     tcase_add_test(automatic, a_demoted_primary_does_not_acknowledge_its_held_replies);
+    tcase_add_test(automatic, a_primary_names_a_replica_that_lacks_its_appendfsync);
     suite_add_tcase(suite, automatic);
     TCase *coming = tcase_create("coming");
     tcase_set_timeout(coming, UNIT_TIMEOUT_SECONDS);

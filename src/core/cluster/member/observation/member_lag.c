@@ -78,7 +78,11 @@ static void judge(const struct member *member, const struct member_node *node,
     lag->stored = stored;
     const uint64_t backlog = reading->end - SMALLER(reading->end, stored + ORDINARY_BACKLOG_BYTES);
     if (member->now_ms - lag->advanced_ms >= limit_ms(member) + backlog / DISK_BYTES_PER_MS) {
-        lag->fault = "it has stopped acknowledging writes. Check its replication link and its disk";
+        lag->fault =
+            stored < progress->written
+                ? "it does not sync its WAL in time. Check its disk, and that it has appendonly "
+                  "yes and appendfsync always like this primary"
+                : "it has stopped acknowledging writes. Check its replication link and its disk";
     } else if (stored < reading->overdue) {
         lag->fault = "it is too slow for write-quorum-timeout. Check its replication link and its "
                      "disk";
