@@ -36,9 +36,11 @@ void key_template_add(struct key_template *template, const struct key_template *
 
 /* ---- evaluating ---- */
 
-/* Appends the known part of the key. Returns false if the run lacks one of its elements. */
+/* Appends the known part of the key. Returns false if the run lacks one of its elements. Sets
+ * *is_optional if an element is empty, which is how applications omit an optional key. */
 [[nodiscard]] static bool expand(const struct key_template *template,
-                                 const struct script_arguments *arguments, struct buffer *name) {
+                                 const struct script_arguments *arguments, struct buffer *name,
+                                 bool *is_optional) {
     for (size_t i = 0; i < template->length; i++) {
         const bool is_key = template->bytes[i] == SCRIPT_TABLE_KEYS;
         if (!is_key && template->bytes[i] != SCRIPT_TABLE_ARGV) {
@@ -49,7 +51,9 @@ void key_template_add(struct key_template *template, const struct key_template *
         if (index >= (is_key ? arguments->keys_count : arguments->args_count)) {
             return false;
         }
-        buffer_append_span(name, is_key ? arguments->keys[index] : arguments->args[index]);
+        const struct span element = is_key ? arguments->keys[index] : arguments->args[index];
+        *is_optional |= element.length == 0;
+        buffer_append_span(name, element);
     }
     return true;
 }
@@ -101,10 +105,11 @@ static enum key_place place_of_name(struct span name, bool has_unknown_rest,
 enum key_place key_template_place(const struct key_template *template,
                                   const struct script_arguments *arguments, bool builds_tags) {
     struct buffer name = BUFFER_EMPTY;
+    bool is_optional = false;
     const enum key_place place =
-        arguments->keys_count > 0 && expand(template, arguments, &name)
+        arguments->keys_count > 0 && expand(template, arguments, &name, &is_optional)
             ? place_of_name(buffer_span(&name), template->has_unknown_rest, arguments, builds_tags)
             : KEY_PLACE_UNKNOWN;
     buffer_free(&name);
-    return place;
+    return place == KEY_PLACE_OUTSIDE && is_optional ? KEY_PLACE_UNKNOWN : place;
 }

@@ -199,6 +199,7 @@ START_TEST(templates_show_whether_a_key_is_in_the_declared_slot) {
         {"redis.call('get', 'total')", "q", "", KEY_PLACE_OUTSIDE},
         {"redis.call('get', 'q')", "q", "", KEY_PLACE_INSIDE},
         {"redis.call('get', KEYS[1] .. ':lock')", "q", "", KEY_PLACE_OUTSIDE},
+        {"redis.call('get', ARGV[1] .. KEYS[1])", "q", "", KEY_PLACE_INSIDE},
         {"redis.call('get', KEYS[1] .. id)", "q", "", KEY_PLACE_OUTSIDE},
         {"redis.call('get', '{' .. KEYS[1] .. '}' .. id)", "q", "", KEY_PLACE_INSIDE},
         {"local n, key = 1, ARGV[1] .. f(n)" GET_KEY, "q:wait", "q:job:", KEY_PLACE_OUTSIDE},
@@ -213,6 +214,8 @@ START_TEST(templates_show_whether_a_key_is_in_the_declared_slot) {
         {"redis.call('get', 'job:' .. id)", "job:1", "", KEY_PLACE_UNKNOWN},
         /* The key is optional, or the source does not determine it. */
         {"redis.call('get', ARGV[1])", "q", "", KEY_PLACE_UNKNOWN},
+        {"redis.call('get', ARGV[1] .. ':children')", "{q}", "", KEY_PLACE_UNKNOWN},
+        {"redis.call('get', 'lock:' .. ARGV[1])", "{q}", "", KEY_PLACE_UNKNOWN},
         {"redis.call('get', ARGV[1])", "q", "0", KEY_PLACE_UNKNOWN},
         {"redis.call('get', ARGV[2])", "q", "p", KEY_PLACE_UNKNOWN},
         {"redis.call('get', '\\113')", "q", "", KEY_PLACE_UNKNOWN},
