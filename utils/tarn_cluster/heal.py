@@ -139,9 +139,12 @@ def free_slots(cluster: Cluster) -> Slots:
             given.setdefault(owner, []).append(slot)
         else:
             empty.append(slot)
+    # A large gap without keys shows that a shard was lost, so the operator has chosen sharding.
+    has_lost_shard = not given and plan.SLOTS // 4 <= len(free) < plan.SLOTS
+    if sharding_choice.is_pending(cluster) and not has_lost_shard:
+        holders = {name: holders[name] for name in given if holders[name].share} or sharding_choice.targets(cluster, holders)
     holders[""] = plan.Holder(tuple(empty))
-    # An owner of only some slots shows that the operator has already chosen sharding.
-    for move in plan.drain(holders if any(cluster.owners) else sharding_choice.targets(cluster, holders), "", cluster.keys):
+    for move in plan.drain(holders, "", cluster.keys):
         given.setdefault(move.target, []).extend(move.slots)
     return given
 
