@@ -15,7 +15,6 @@ x-node: &node
   command: [
     --cluster-peers, "tarn-0:6379", "tarn-1:6379", "tarn-2:6379",
     --cluster-standalone-port, "6380",
-    --cluster-standalone-scope, cluster,
     # For a cache, add: --cluster-relaxed, "yes", --maxmemory-policy, allkeys-adaptive,
     # For replica reads, add: --cluster-standalone-replica-reads, "yes", --cluster-replica-reads, lease,
     --write-quorum, "2",

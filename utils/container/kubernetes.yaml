@@ -83,8 +83,6 @@ spec:
             - "yes"
             - --cluster-standalone-port
             - "6380"
-            - --cluster-standalone-scope
-            - cluster
             - --sentinel-port
             - "26379"
             - --cluster-announce-hostname

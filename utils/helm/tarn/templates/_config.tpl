@@ -32,7 +32,6 @@ cluster-remote-peers {{ join " " . }}
 cluster-bootstrap {{ if $.Values.site.bootstrap }}yes{{ else }}no{{ end }}
 {{- end }}
 cluster-standalone-{{ $port }} 6380
-cluster-standalone-scope cluster
 {{- with include "tarn.shardedDatabases" . }}
 cluster-sharded-databases {{ . }}
 {{- end }}
