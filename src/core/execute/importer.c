@@ -57,7 +57,8 @@ static void report_text(struct buffer *report, struct span text) {
     }
 }
 
-/* What is refused: "key \"name\" of database 3: " and the reason. */
+/* The report is 'key "name" in database 3: ' and the reason. INFO finds the name by this form, in
+ * order to hide it (node/replication/replication_info.c). */
 struct refusal {
     enum import_status status;
     const char *reason;
@@ -72,7 +73,7 @@ static bool refuse_key(struct importer *importer, const struct rdb_key *key, str
     return false;
 }
 
-/* 'command "LPUSH" of key "jobs" in database 3: '. The first argument of nearly all commands that
+/* 'command "LPUSH" on key "jobs" in database 3: '. The first argument of nearly all commands that
  * are not known here is a key. */
 static void report_command(struct importer *importer, const struct aof_command *command,
                            struct buffer *report) {
