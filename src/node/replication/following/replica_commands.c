@@ -101,7 +101,8 @@ static void replicaof_command(struct session *session) {
     const bool is_forced = session->args_count == 4 && is_no_one(session->args + 1) &&
                            span_is(session->args[3], "force");
     if (session->args_count != 3 && !is_forced) {
-        reply_error(session->reply, "ERR wrong number of arguments for 'replicaof' command");
+        reply_error_format(session->reply, "ERR wrong number of arguments for '%s' command",
+                           session->command->full_name);
         return;
     }
     if (connection_sees_one_server(session->connection)) {
