@@ -149,6 +149,20 @@ START_TEST(a_maxmemory_below_the_overhead_is_refused_at_startup) {
 }
 END_TEST
 
+START_TEST(config_set_evicts_nothing_for_a_maxmemory_without_its_unit) {
+    struct container container = container_start(_i, "--maxmemory-policy allkeys-lru");
+    redisContext *client = container.client;
+    EXPECT(client, "+OK", "SET key value");
+    EXPECT_PART(client, "Give maxmemory a unit", "CONFIG SET maxmemory 100");
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 100 maxmemory-policy noeviction");
+    EXPECT_PART(client, "Give maxmemory a unit", "CONFIG SET maxmemory-policy volatile-lru");
+    EXPECT(client, "+OK", "CONFIG SET maxmemory-policy allkeys-lru maxmemory 100mb");
+    EXPECT(client, ":1", "DBSIZE");
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 1");
+    container_stop(&container);
+}
+END_TEST
+
 /* The lowest limit that is accepted must be close to the memory use of an empty server. */
 START_TEST(the_estimate_of_the_overhead_fits_an_empty_server) {
     if (server_is_sanitized()) {
@@ -184,6 +198,7 @@ int main(void) {
         the_log_warns_at_the_start_and_once_at_each_level,
         a_startup_or_full_sync_that_exceeds_maxmemory_is_logged,
         a_maxmemory_below_the_overhead_is_refused_at_startup,
+        config_set_evicts_nothing_for_a_maxmemory_without_its_unit,
         the_estimate_of_the_overhead_fits_an_empty_server,
     };
     return unit_run(server_suite("memory_limit", tests, UNIT_COUNT(tests)));

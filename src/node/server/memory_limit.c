@@ -25,6 +25,8 @@ static constexpr uint64_t OVERHEAD_BYTES = 1536 * 1024;
 static constexpr uint64_t OVERHEAD_BYTES_PER_WORKER = 256 * 1024;
 static constexpr uint64_t OVERHEAD_BYTES_PER_DATABASE = 16; /* in each worker */
 static constexpr uint64_t OVERHEAD_BYTES_OF_CLUSTER = 5632 * 1024;
+/* A smaller maxmemory probably lacks its unit or percent sign. */
+static constexpr int64_t PLAUSIBLE_BYTES_MIN = 100'000;
 
 static uint64_t in_mib(uint64_t bytes) {
     return bytes >> 20;
@@ -106,6 +108,20 @@ bool memory_limit_check(const struct options *options, struct buffer *error) {
                   " KiB with %" PRIu32 " worker%s, so no key would fit. Raise the limit, and check "
                   "its unit: write 100mb or 75%%, for example",
                   bytes, overhead >> 10, workers, workers == 1 ? "" : "s");
+    return false;
+}
+
+bool memory_limit_check_eviction(const struct store_options *options, struct buffer *error) {
+    const int64_t bytes = options->maxmemory_setting;
+    if (options->maxmemory_policy == MAXMEMORY_NO_EVICTION || bytes <= 1 ||
+        bytes >= PLAUSIBLE_BYTES_MIN) {
+        return true;
+    }
+    buffer_format(error,
+                  "maxmemory is only %" PRId64
+                  " bytes, so maxmemory-policy would evict every key that it "
+                  "can. Give maxmemory a unit: write 100mb or 75%%, for example",
+                  bytes);
     return false;
 }
 

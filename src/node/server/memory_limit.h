@@ -8,6 +8,8 @@
  *  3. The limits of base/headroom.h follow the limit and the free swap space.
  *  4. A maxmemory below the memory use of an empty server is refused, except by CONFIG SET, which
  *     the tests of Redis and its clients use to provoke OOM errors.
+ *  5. CONFIG SET refuses to combine an eviction policy with a maxmemory that seems to lack its
+ *     unit. The value 1 is exempt, because those tests also use it to force evictions.
  *
  * Lifecycle: memory_limit_init() before the workers exist. There is nothing to free.
  */
@@ -15,6 +17,8 @@
 #define TARN_SERVER_MEMORY_LIMIT_H
 
 #include "node/config/parts.h"
+
+struct store_options;
 
 struct memory_limit {
     struct server *server;
@@ -30,6 +34,9 @@ struct memory_limit {
 
 /* Checks that maxmemory leaves memory for data. Needs no server. False: `error` says why not. */
 [[nodiscard]] bool memory_limit_check(const struct options *options, struct buffer *error);
+/* Checks rule 5, and likewise explains a failure. */
+[[nodiscard]] bool memory_limit_check_eviction(const struct store_options *options,
+                                               struct buffer *error);
 
 /* Reads the limit, and calls memory_limit_apply(). */
 void memory_limit_init(struct memory_limit *limit, struct server *server);

@@ -303,11 +303,22 @@ static bool change_workers(void *context, struct buffer *error) {
     return true;
 }
 
+static bool check_eviction(const struct server *server, struct buffer *error) {
+    return memory_limit_check_eviction(&server->options->store, error);
+}
+
 /* Turns a percentage into bytes before the workers read maxmemory. */
 static bool change_maxmemory(void *context, struct buffer *error) {
     const struct server *server = context;
+    if (!check_eviction(context, error)) {
+        return false;
+    }
     memory_limit_apply(server->memory_limit);
     return change_cold(context, error) && change_workers(context, error);
+}
+
+static bool change_policy(void *context, struct buffer *error) {
+    return check_eviction(context, error) && change_workers(context, error);
 }
 
 static bool check_maxmemory(void *context, struct buffer *error) {
@@ -336,7 +347,8 @@ static bool change_save(void *context, struct buffer *error) {
 }
 
 bool option_changes_check(void *server, struct buffer *error) {
-    return cold_setup_validate(server, error) && change_maxclients(server, error);
+    return cold_setup_validate(server, error) && change_maxclients(server, error) &&
+           check_eviction(server, error);
 }
 
 /* The function that applies a change of each option. The TLS options share change_tls(). */
@@ -388,7 +400,7 @@ static const struct {
     {"shutdown-timeout", change_shutdown},
     {"shutdown-on-sigint", change_shutdown},
     {"shutdown-on-sigterm", change_shutdown},
-    {"maxmemory-policy", change_workers},
+    {"maxmemory-policy", change_policy},
     {"slowlog-log-slower-than", change_workers},
     {"slowlog-max-len", change_workers},
     {"latency-monitor-threshold", change_workers},

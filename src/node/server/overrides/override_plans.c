@@ -207,8 +207,7 @@ static void update_default_password(struct cluster_plan *plan, struct span passw
     }
 }
 
-/* Plans the overrides of CONFIG SET, which accepts what Redis accepts, or of CONFIG OVERRIDE
- * SET. */
+/* Plans the overrides of CONFIG SET, or with is_stored those of CONFIG OVERRIDE SET. */
 static void plan_options(struct cluster_plan *plan, const struct span *args, uint32_t args_count,
                          bool is_stored) {
     const struct config_trial trial = {.is_local = plan->is_local,
