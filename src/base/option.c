@@ -485,6 +485,10 @@ void option_format_quoted(const struct option *row, const void *place, struct bu
     }
     size_t start = text->length;
     option_format(row, place, text);
+    if (text->length > start &&
+        option_lacks_unit(row, span_of(text->bytes + start, text->length - start))) {
+        buffer_append_byte(text, 's');
+    }
     buffer_append_string(text, text->length == start ? "\"\"" : "");
 }
 

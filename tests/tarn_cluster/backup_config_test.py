@@ -66,6 +66,16 @@ class Configuration(Tools):
         self.assertIn("is damaged", self.restore(status=REFUSED))
         self.assertIn("0 keys restored", self.tool("restore", self.backup, "--yes"))
 
+    def test_a_short_undo_window_is_restored_and_copied_to_a_new_node(self) -> None:
+        self.create_with()
+        self.tool("backup", self.backup)
+        self.edit(option_overrides={"undo-window": "300"})
+        self.assertIn("1 option restored", self.restore())
+        self.create_with("--undo-window", "5m")
+        node = self.start(*IN_CLUSTER)
+        self.tool("add", node, "--copy-config", "--yes")
+        self.assertEqual(node.info("tarn_undo_window_seconds"), "300")
+
     def test_a_memory_limit_that_would_evict_the_restored_keys_is_left_out(self) -> None:
         node = self.start("--cold-size-max", "0", "--maxmemory", "0")
         limit = int(node.info("used_memory")) + (4 << 20)

@@ -21,7 +21,7 @@ from .members import VOTERS_LEAST
 from .node import Node, brief_ranges, count_text, named, parse_peers
 from .placement import FILL, Safety, reassignments, safety_of, syncing_replicas
 from .plan import ANCHOR
-from .settings import USER, Setting, differences, is_secret
+from .settings import USER, Setting, differences, is_secret, settable_value
 from .sites import is_standby_down
 from .suggestion import suggest
 from .surplus import surplus_advice
@@ -479,7 +479,7 @@ def remedy_of(cluster: Cluster, setting: Setting) -> str:
         if any(variant.value == safest for variant in setting.variants):
             return cluster.suggest("config", "set", setting.name, safest)
     is_open = is_open or not is_safe_value(cluster, setting.name, usual.value or "")
-    value = "-" if is_secret(setting.name) else "VALUE" if is_open else usual.value
+    value = "-" if is_secret(setting.name) else "VALUE" if is_open else settable_value(setting.name, usual.value or "")
     return cluster.suggest("config", "set", setting.name, value)
 
 

@@ -22,7 +22,7 @@ from .link import Link, NodeError, RefusedError
 from .node import Node, count_text, named
 from .option_risks import option_risks
 from .quorums import option_warnings
-from .settings import OPTION, USER, names_of, option_text, read_settings, setting_of, shown
+from .settings import OPTION, USER, names_of, option_text, read_settings, settable_value, setting_of, shown
 from .settings_change import can_store, send, store, user_command
 from .settings_overrides import Command, Overrides
 from .user_risks import gains_passwords, lockout_warnings, login_changes, rules_of
@@ -182,7 +182,7 @@ class ConfigRestore:
             if "maxmemory" in self._options and (reason := self._why_too_small(self._options["maxmemory"])):
                 self.problems.append(f"Not restored: option maxmemory, because {reason}")
                 del self._options["maxmemory"]
-            options = sum(self._change(links, f"option {shown(name)}", ("CONFIG", "SET", name, value))
+            options = sum(self._change(links, f"option {shown(name)}", ("CONFIG", "SET", name, settable_value(name, value)))
                           for name, value in self._options.items())
             others = [name for name in self._users if name != self._own_user]
             users = sum(self._change_user(links, name) for name in others)

@@ -91,6 +91,11 @@ def is_secret(option: str) -> bool:
     return bool(_SECRET_OPTION.fullmatch(option))
 
 
+def settable_value(name: str, value: str) -> str:
+    """Converts a value of CONFIG GET to one for CONFIG SET, which needs a unit in order to shorten undo-window."""
+    return f"{value}s" if name == "undo-window" and value.isdecimal() else value
+
+
 def option_text(name: str, value: str) -> str:
     """Returns an option's value for people."""
     return '""' if not value else HIDDEN if is_secret(name) else shown(value)

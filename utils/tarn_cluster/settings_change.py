@@ -10,7 +10,7 @@ from typing import Callable, Dict, List, Optional, Sequence
 from .cluster import Cluster
 from .link import Access, Address, Link, NodeError, PasswordError, Refusal, RefusedError
 from .node import Node, parse_info
-from .settings import OPTION, USER, differences_of, is_secret, read_node_settings, read_settings, rule_text, shown
+from .settings import OPTION, USER, differences_of, is_secret, read_node_settings, read_settings, rule_text, settable_value, shown
 from .settings_overrides import Command, Overrides
 
 
@@ -122,8 +122,8 @@ class Alignment:
                 setting.kind == USER, setting.name == own_user, is_secret(setting.name))):
             value = setting.variants[0].value
             try:
-                send(self._link, ("CONFIG", "SET", setting.name, value or "") if setting.kind == OPTION else
-                     user_command(setting.name, value))
+                send(self._link, ("CONFIG", "SET", setting.name, settable_value(setting.name, value or ""))
+                     if setting.kind == OPTION else user_command(setting.name, value))
             except RefusedError as error:
                 text = f"{error}. Set the {setting.title} in the node's config file, and restart the node"
                 if setting.is_vital:
