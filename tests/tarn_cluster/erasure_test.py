@@ -68,6 +68,50 @@ class Erasure(Directory):
             server.kill()
             self.assertEqual(self.start_in(name, *options.get(name, ())).link.strlen("{a}stays"), 10000, name)
 
+    def test_deleted_values_leave_a_server_that_never_runs_for_a_whole_window(self) -> None:
+        options = {"stopped": (), "killed": (), "manual": (*AOF, *NO_SAVE)}
+
+        def start_all() -> dict[str, Process]:
+            return {name: self.start_in(name, "--undo-window", "4s", *words) for name, words in options.items()}
+
+        servers = start_all()
+        for server in servers.values():
+            server.link.set("secret", SECRET)
+            server.link.save()
+            server.link.delete("secret")
+        for _ in range(20):
+            time.sleep(2.5)
+            for name, server in servers.items():
+                (server.kill if name == "killed" else server.stop)()
+            if not files_with_secret(self.dir):
+                break
+            servers = start_all()
+        self.assertEqual(files_with_secret(self.dir), [])
+
+    def test_downtime_and_a_shorter_window_do_not_delete_the_history_at_startup(self) -> None:
+        server = self.start(TARN, *AOF, *NO_SAVE)
+        server.link.set("secret", SECRET)
+        written_ms = time.time() * 1000
+        server.link.delete("secret")
+        server.link.save()
+        time.sleep(8)
+        for downtime in 0, 8:
+            server.stop()
+            time.sleep(downtime)
+            server = self.start(TARN, *AOF, *NO_SAVE, "--undo-window", "8s")
+            time.sleep(1.5)
+            self.assertLess(server.link.info("persistence")["tarn_undo_earliest_ms"], written_ms)
+
+    def test_a_file_with_another_name_is_not_replaced(self) -> None:
+        server = self.start_in("main", *AOF, *NO_SAVE, "--enable-protected-configs", "yes")
+        server.link.set("secret", SECRET)
+        server.link.save()
+        server.link.config_set("dbfilename", "backup.rdb")
+        server.link.save()
+        server.link.delete("secret")
+        wait_until("the WAL is erased", lambda: not files_with_secret(self.dir / "main/log"))
+        self.assertIn("main/backup.rdb", files_with_secret(self.dir))
+
     def test_only_the_rdb_file_follows_the_umask(self) -> None:
         self.addCleanup(os.umask, os.umask(0o022))
         server = self.start(TARN)
@@ -126,3 +170,6 @@ class Erasure(Directory):
         config.write_text("undo-window 6s\n")
         server.process.send_signal(signal.SIGHUP)
         wait_until("the loss is announced", lambda: "lowered from 7200 to 6 seconds" in server.warnings)
+        server.link.config_set("undo-window", "5m")
+        server.link.config_rewrite()
+        self.assertIn("undo-window 300s\n", config.read_text())

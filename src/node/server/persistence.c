@@ -844,7 +844,7 @@ static void protect_files(struct server *server) {
         private_files_close_all(&persistence->folder);
     }
     if (persistence->redis.has_wal) {
-        persistence->previous_window_s = window_status_read(&persistence->folder);
+        persistence->previous_window_s = window_status_read(&persistence->folder).window_s;
         stop_visit(&server->node, keep_undo_window, server);
     }
 }

@@ -52,7 +52,8 @@ bool erasure_ends_segment(const struct erasure *erasure, const struct erasure_fa
 
 /* Whether the files became stale, and were last requested, at or before this time. */
 static bool is_due(const struct erasure_files *files, int64_t latest_ms) {
-    return files->is_stale && files->stale_ms <= latest_ms && files->asked_ms <= latest_ms;
+    return files->is_stale && files->stale_ms <= latest_ms &&
+           (files->asked_ms == 0 || files->asked_ms <= latest_ms);
 }
 
 enum saving_job erasure_request(struct erasure *erasure, const struct erasure_facts *facts) {

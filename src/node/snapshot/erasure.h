@@ -25,8 +25,8 @@ constexpr uint64_t ERASURE_BYTES_PER_MS = 4096;
 struct erasure_files {
     uint64_t changes; /* of the node, when the last such snapshot began */
     bool is_stale;
-    int64_t stale_ms; /* since when */
-    int64_t asked_ms; /* when a snapshot was last requested for them */
+    int64_t stale_ms; /* since when; negative if that was before the machine booted */
+    int64_t asked_ms; /* when a snapshot was last requested for them, or 0 */
 };
 
 struct erasure {
@@ -43,7 +43,7 @@ struct erasure_facts {
     bool may_save;        /* there is an RDB file to replace */
 };
 
-/* Returns for how long files that only the window needs are kept at least. */
+/* Returns the window, but at least the shortest delay. */
 [[nodiscard]] int64_t erasure_lifetime_ms(int64_t window_ms);
 /* Returns the delay of rule 2. */
 [[nodiscard]] int64_t erasure_delay_ms(const struct erasure_facts *facts);

@@ -15,7 +15,6 @@
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/saving_rules.h"
 #include "node/snapshot/sync_marker.h"
-#include "node/snapshot/window_status.h"
 #include "node/worker/cold/cold_status.h"
 
 #include <errno.h>
@@ -816,8 +815,8 @@ struct saving *saving_new(const struct saving_plan *plan) {
         saving_rescue_list(saving);
     }
     saving->undo.began_ms = plan->server->started_ms;
-    saving->undo.recorded_window_s = window_status_read(&saving->home);
     saving_undo_follow(saving);
+    saving_undo_recall(saving);
     saving_erasure_load(saving);
     if (saving->log_kind == SAVING_LOG_KEPT) {
         saving_absent_recall(saving);
@@ -833,7 +832,7 @@ void saving_end(struct saving *saving) {
     pthread_cond_broadcast(&saving->changed);
     mutex_unlock(&saving->mutex);
     thread_join(&saving->thread);
-    saving_undo_pause(saving);
+    saving_undo_end(saving);
     saving_rdb_give_up(saving);
 }
 

@@ -30,6 +30,14 @@ static uint64_t count_removals(const struct node *node) {
     return count;
 }
 
+/* Whether a save would replace the RDB file that startup finds. After a change of dir or
+ * dbfilename, it would overwrite another file, such as a backup. On a worker, or under a stop. */
+static bool saves_rdb_at_home(const struct saving *saving) {
+    const struct server_options *options = saving_options(saving);
+    return strcmp(options->dbfilename, saving->erasure.rdb_name.text) == 0 &&
+           strcmp(options->dir, saving->start_dir) == 0;
+}
+
 /* On a worker, with the mutex. */
 static struct erasure_facts read_facts(const struct saving *saving, int64_t now_ms) {
     const struct server_options *options = saving_options(saving);
@@ -37,7 +45,8 @@ static struct erasure_facts read_facts(const struct saving *saving, int64_t now_
     const struct saving_erasure *erasure = &saving->erasure;
     const bool has_wal = state->log != nullptr && state->log_gates;
     const bool may_rewrite = has_wal && options->auto_aof_rewrite_percentage != 0;
-    const bool has_own_rdb = erasure->has_rdb && erasure->rdb_origin == RDB_ORIGIN_TARN;
+    const bool has_own_rdb =
+        erasure->has_rdb && erasure->rdb_origin == RDB_ORIGIN_TARN && saves_rdb_at_home(saving);
     const bool has_rules = options_have_save_rules(options);
     return (struct erasure_facts){
         .now_ms = now_ms,
@@ -59,13 +68,28 @@ static bool is_snapshot_current(const struct saving *saving) {
     return saving->end == (has_snapshot ? header.begin : 0);
 }
 
-/* Whether the RDB file was written after the snapshot, and therefore from it. */
-static bool is_rdb_of_snapshot(const struct saving *saving) {
+/* Marks the RDB file as stale if a snapshot is newer, and dates that from the first such one. */
+static void compare_rdb(struct saving *saving, int64_t now_ms) {
     struct fingerprint rdb;
     struct fingerprint snapshot;
-    return foreign_file_fingerprint(&saving->home, saving->erasure.rdb_name.text, &rdb) != 0 ||
-           foreign_file_fingerprint(&saving->home, saving->start_name, &snapshot) != 0 ||
-           rdb.written_ms >= snapshot.written_ms;
+    if (foreign_file_fingerprint(&saving->home, saving->erasure.rdb_name.text, &rdb) != 0 ||
+        foreign_file_fingerprint(&saving->home, saving->start_name, &snapshot) != 0 ||
+        rdb.written_ms >= snapshot.written_ms) {
+        return;
+    }
+    const struct bases *bases = &saving->undo.bases;
+    size_t i = 0;
+    while (i < bases->count && bases->list[i].saved_ms <= rdb.written_ms) {
+        i++;
+    }
+    erasure_mark_stale(&saving->erasure.state.rdb,
+                       i < bases->count ? bases->list[i].listed_ms : now_ms);
+}
+
+/* Requests a trim every second for one window, after which older files can be deleted. */
+static void expect_trim(struct saving *saving, int64_t now_ms) {
+    saving->erasure.trims_until_ms =
+        now_ms + erasure_lifetime_ms(saving->undo.figures.window_s * MS_PER_SECOND);
 }
 
 void saving_erasure_load(struct saving *saving) {
@@ -76,12 +100,14 @@ void saving_erasure_load(struct saving *saving) {
     erasure->has_save_rules = options_have_save_rules(options);
     erasure->rdb_origin = rdb_known_origin(&saving->home, erasure->rdb_name.text);
     const int64_t now_ms = clock_boot_ms();
-    const bool is_current = is_snapshot_current(saving);
-    if (!is_current) {
-        erasure_mark_stale(&erasure->state.wal, now_ms);
-    }
-    if (!is_current || !is_rdb_of_snapshot(saving)) {
+    compare_rdb(saving, now_ms);
+    if (!is_snapshot_current(saving)) {
+        /* The first change may be as old as the last snapshot. */
+        const struct bases *bases = &saving->undo.bases;
+        erasure_mark_stale(&erasure->state.wal,
+                           bases->count > 0 ? bases->list[bases->count - 1].listed_ms : now_ms);
         erasure_mark_stale(&erasure->state.rdb, now_ms);
+        expect_trim(saving, now_ms); /* A trim also records the age of that snapshot. */
     }
     saving_erasure_look(saving);
 }
@@ -121,19 +147,12 @@ void saving_erasure_begin(struct saving *saving) {
     erasure->changes_at_begin = saving_changes(node) + count_removals(node);
     if (saving->job == SAVING_SNAPSHOT) {
         erasure->rdb_changes_at_begin = erasure->changes_at_begin;
-        erasure->is_rdb_at_home = strcmp(saving->rdb.name, erasure->rdb_name.text) == 0 &&
-                                  strcmp(saving->dir, saving->start_dir) == 0;
+        erasure->is_rdb_at_home = saves_rdb_at_home(saving);
     }
     mutex_unlock(&saving->mutex);
     if (ends_segment) {
         oplog_end_segment(saving->log);
     }
-}
-
-/* Has the files looked at every second, until the window has passed the present. */
-static void expect_trim(struct saving *saving, int64_t now_ms) {
-    saving->erasure.trims_until_ms =
-        now_ms + erasure_lifetime_ms(saving->undo.figures.window_s * MS_PER_SECOND);
 }
 
 void saving_erasure_follow(struct saving *saving, const struct saving_action *action) {

@@ -21,8 +21,8 @@ struct saving_erasure {
     uint64_t changes_at_begin;     /* of the latest snapshot */
     uint64_t rdb_changes_at_begin; /* of the latest one that gets an RDB file */
     bool is_rdb_at_home;           /* that file is the one that startup would find */
-    bool has_ended_segment;        /* the latest snapshot has */
-    int64_t trims_until_ms;        /* older files are about to become obsolete until then */
+    bool has_ended_segment;        /* that snapshot began a new WAL segment */
+    int64_t trims_until_ms;        /* trim every second until then */
     int64_t trimmed_ms;
     bool has_rdb;
     enum rdb_origin rdb_origin;

@@ -84,6 +84,7 @@ struct saving_undo {
     struct former_logs former;
     int64_t former_ms; /* boot clock: when the newest former log was made or first seen, or 0 */
     int64_t recorded_window_s; /* in the file of window_status.h, or -1 */
+    int64_t recorded_ms;       /* boot clock: when that file was last read or written */
     int64_t told_short_ms;
     bool has_told_short;
     bool has_told_read;
@@ -320,6 +321,10 @@ void saving_reserve_lend(struct saving *saving);
 
 /* ---- saving_undo.c ---- */
 
+/* At startup, after saving_undo_follow(): gives the files the ages that they had before. */
+void saving_undo_recall(struct saving *saving);
+/* After the thread has ended: admits no more readers, and records the ages for the next startup. */
+void saving_undo_end(struct saving *saving);
 /* Before the kept log may be closed: no new reader gets the files. */
 void saving_undo_pause(struct saving *saving);
 /* After the kept log was opened, changed or closed, and after a snapshot: lists the bases anew,

@@ -33,6 +33,8 @@
 #define UNDO_READ_MS 10000
 /* The least time between two log lines about a window that is cut short. */
 #define UNDO_TELL_MS (INT64_C(3600) * 1000)
+/* A crash prolongs the life of the files by at most one of these parts of the window. */
+constexpr int64_t RECORDS_PER_WINDOW = 16;
 
 /* ---- the bases ---- */
 
@@ -65,7 +67,7 @@ static void date_bases(struct bases *bases, const struct bases *previous) {
     }
 }
 
-/* Counts the newest bases that this process has known for less than the window. */
+/* Counts the newest bases with which the server has run for less than the window. */
 static size_t count_young(const struct bases *bases, int64_t window_ms) {
     const int64_t now_ms = clock_boot_ms();
     size_t count = 0;
@@ -326,23 +328,75 @@ uint64_t saving_undo_passed(struct saving *saving) {
     return old_count == 0 ? 0 : bases->list[old_count - 1].end;
 }
 
-/* Records a new window for the next startup, and announces that a shorter one deletes history. */
-static void record_window(struct saving *saving, int64_t window_s) {
-    const int64_t previous_s = saving->undo.recorded_window_s;
-    if (window_s == previous_s) {
-        return;
+/* ---- across restarts ---- */
+
+void saving_undo_recall(struct saving *saving) {
+    struct saving_undo *undo = &saving->undo;
+    const struct window_status status = window_status_read(&saving->home);
+    undo->recorded_window_s = status.window_s;
+    undo->recorded_ms = clock_boot_ms();
+    if (undo->figures.window_s < status.window_s) {
+        return; /* The operator gets the length of the shorter window to correct a mistake. */
     }
+    for (size_t i = 0; i < undo->bases.count; i++) {
+        struct base *base = &undo->bases.list[i];
+        base->listed_ms -= window_status_age_ms(&status, base->saved_ms);
+    }
+    if (undo->former.count > 0) {
+        undo->former_ms -=
+            window_status_age_ms(&status, undo->former.list[undo->former.count - 1].id);
+    }
+}
+
+/* Writes undo-status. If there are too many bases, it has the oldest ones, which go next. */
+static void write_status(struct saving *saving) {
+    struct saving_undo *undo = &saving->undo;
+    const int64_t now_ms = clock_boot_ms();
+    struct window_status status = {.window_s = undo->recorded_window_s};
+    if (undo->former.count > 0) {
+        window_status_add(&status,
+                          (struct window_age){.id_ms = undo->former.list[undo->former.count - 1].id,
+                                              .age_ms = now_ms - undo->former_ms});
+    }
+    for (size_t i = 0; i < undo->bases.count; i++) {
+        const struct base *base = &undo->bases.list[i];
+        window_status_add(&status, (struct window_age){.id_ms = base->saved_ms,
+                                                       .age_ms = now_ms - base->listed_ms});
+    }
+    undo->recorded_ms = now_ms;
+    const int error = window_status_write(&saving->home, &status);
+    if (error != 0) {
+        log_verbose("Cannot record the undo window in the data directory: %s", strerror(-error));
+    }
+}
+
+/* Records a new window, and the ages while the window has yet to pass a file. Announces that a
+ * shorter window deletes history. */
+static void record_window(struct saving *saving, int64_t window_s) {
+    struct saving_undo *undo = &saving->undo;
+    const int64_t previous_s = undo->recorded_window_s;
     if (window_s < previous_s) {
         log_warning("undo-window was lowered from %lld to %lld seconds. Older point-in-time "
                     "recovery history will be deleted.",
                     (long long)previous_s, (long long)window_s);
     }
-    saving->undo.recorded_window_s = window_s;
-    const int error = window_status_write(&saving->home, window_s);
-    if (error != 0) {
-        log_verbose("Cannot record undo-window in the data directory: %s", strerror(-error));
+    const int64_t lifetime_ms = erasure_lifetime_ms(window_s * 1000);
+    const bool is_aging = undo->former.count > 0 || count_young(&undo->bases, lifetime_ms) > 0;
+    if (window_s != previous_s ||
+        (is_aging && clock_boot_ms() - undo->recorded_ms >= lifetime_ms / RECORDS_PER_WINDOW)) {
+        undo->recorded_window_s = window_s;
+        write_status(saving);
     }
 }
+
+void saving_undo_end(struct saving *saving) {
+    saving_undo_pause(saving);
+    if (saving_has_wal(saving) && saving->undo.recorded_window_s >= 0) {
+        write_status(saving);
+    }
+}
+
+/* ---- trimming ---- */
 
 void saving_undo_trim(struct saving *saving, const struct retention *retention, uint64_t needed) {
     struct saving_undo *undo = &saving->undo;

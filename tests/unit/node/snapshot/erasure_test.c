@@ -50,6 +50,14 @@ START_TEST(an_rdb_file_is_replaced_when_the_window_has_passed_the_change) {
 }
 END_TEST
 
+START_TEST(a_change_from_before_the_boot_needs_no_further_delay) {
+    struct erasure erasure = {};
+    struct erasure_facts facts = USUAL;
+    erasure_mark_stale(&erasure.wal, -HOUR_MS);
+    ck_assert_int_eq(minutes_until(&erasure, &facts, SAVING_REWRITE), 1);
+}
+END_TEST
+
 START_TEST(the_delay_grows_with_the_data_up_to_the_window_or_an_hour) {
     static const struct {
         struct erasure_facts facts;
@@ -72,6 +80,7 @@ int main(void) {
     const TTest *tests[] = {
         a_change_causes_one_snapshot_which_is_repeated_until_it_succeeds,
         an_rdb_file_is_replaced_when_the_window_has_passed_the_change,
+        a_change_from_before_the_boot_needs_no_further_delay,
         the_delay_grows_with_the_data_up_to_the_window_or_an_hour,
     };
     return unit_run(unit_suite("erasure", tests, UNIT_COUNT(tests)));
