@@ -38,7 +38,7 @@ class Drills(unittest.TestCase):
             cluster.form()
             run_rounds(cluster, 1)
 
-    def test_write_quorum_1(self) -> None:
+    def test_write_quorum_auto(self) -> None:
         with TwoSites(shards=3) as cluster:
             cluster.form()
             run_rounds(cluster, ROUNDS)

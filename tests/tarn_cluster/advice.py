@@ -238,8 +238,8 @@ class Scenarios(unittest.TestCase):
 
     def write(self, prefix: str, count: int = 40, value: bytes = b"value") -> None:
         new = {f"{prefix}:{i}".encode(): value + b"%d" % i for i in range(count)}
-        for node in self.running:
-            slots = set(node.row().slots)
+        # A replica with a hung disk stops answering once it has the first write, so all nodes are asked before that.
+        for node, slots in [(node, set(node.row().slots)) for node in self.running]:
             with node.link() as link:
                 link.ask_in_turn([("SET", *pair) for pair in new.items() if slot_of(pair[0]) in slots])
         self.data.update(new)
