@@ -303,12 +303,15 @@ START_TEST(by_default_writes_continue_without_a_stalled_replica) {
 }
 END_TEST
 
-START_TEST(a_primary_names_a_replica_that_lacks_its_appendfsync) {
+START_TEST(a_replica_without_its_primarys_appendfsync_stays_in_sync) {
     struct server nodes[SHARD_NODES];
-    shard_start(nodes, 1, "--appendonly yes --appendfsync no");
+    shard_start(nodes, 2, PATIENT " --appendonly yes --appendfsync no");
+    ck_assert_str_eq(node_ask(&nodes[2], "CONFIG SET appendonly no").bytes, "+OK");
     ck_assert_str_eq(node_ask(&nodes[0], "CONFIG SET appendfsync always").bytes, "+OK");
-    expect_of_shard(nodes, 1, "OK", "SET key value");
-    server_expect_log(&nodes[0], "appendfsync always like this primary");
+    ck_assert_str_eq(node_ask(&nodes[0], "SET key value").bytes, "+OK");
+    char *text = server_log(&nodes[0]);
+    ck_assert_ptr_null(strstr(text, "leaves the in-sync set"));
+    free(text);
     nodes_stop(nodes, SHARD_NODES);
 }
 END_TEST
@@ -759,7 +762,7 @@ int main(void) {
     tcase_add_test(automatic, by_default_a_reply_waits_for_every_in_sync_replica_if_there_is_a_wal);
     tcase_add_test(automatic, by_default_writes_continue_without_a_stalled_replica);
     tcase_add_test(automatic, a_demoted_primary_does_not_acknowledge_its_held_replies);
-    tcase_add_test(automatic, a_primary_names_a_replica_that_lacks_its_appendfsync);
+    tcase_add_test(automatic, a_replica_without_its_primarys_appendfsync_stays_in_sync);
     suite_add_tcase(suite, automatic);
     TCase *coming = tcase_create("coming");
     tcase_set_timeout(coming, UNIT_TIMEOUT_SECONDS);

@@ -139,11 +139,13 @@ static uint64_t position_of(const struct quorum *quorum, const unsigned char *no
     return most;
 }
 
-/* Returns the position that the first `count` heirs hold. With the mutex. */
-static uint64_t kept_by(const struct quorum *quorum, uint32_t count, bool is_synced) {
+/* Returns the position that the first `count` heirs hold. `synced` has a bit for each heir that
+ * must also have synced it. With the mutex. */
+static uint64_t kept_by(const struct quorum *quorum, uint32_t count, uint32_t synced) {
+    static_assert(QUORUM_MEMBERS_MAX <= UINT32_WIDTH, "each heir has a bit");
     uint64_t kept = UINT64_MAX;
     for (uint32_t i = 0; i < count; i++) {
-        const uint64_t position = position_of(quorum, quorum->heirs.ids[i], is_synced);
+        const uint64_t position = position_of(quorum, quorum->heirs.ids[i], (synced >> i & 1) != 0);
         kept = SMALLER(kept, position);
     }
     return kept;
@@ -152,8 +154,10 @@ static uint64_t kept_by(const struct quorum *quorum, uint32_t count, bool is_syn
 /* Publishes the position of QUORUM_HEIRS, and returns whether it has changed. With the mutex. */
 static bool publish_kept(struct quorum *quorum, bool is_synced) {
     struct quorum_kept *kept = &quorum->kept[is_synced];
+    const struct quorum_heirs *heirs = &quorum->heirs;
     const uint64_t position =
-        quorum->heirs.is_of_primary ? kept_by(quorum, quorum->heirs.local_count, is_synced) : 0;
+        heirs->is_of_primary ? kept_by(quorum, heirs->local_count, is_synced ? ~heirs->unsynced : 0)
+                             : 0;
     if (position == UINT64_MAX) {
         return publish_position(&kept->position, UINT64_MAX);
     }
@@ -252,7 +256,7 @@ struct standby_progress quorum_standby(struct quorum *quorum) {
 
 uint64_t quorum_kept(struct quorum *quorum, bool is_synced) {
     mutex_lock(&quorum->mutex);
-    const uint64_t kept = kept_by(quorum, quorum->heirs.count, is_synced);
+    const uint64_t kept = kept_by(quorum, quorum->heirs.count, is_synced ? UINT32_MAX : 0);
     mutex_unlock(&quorum->mutex);
     return kept;
 }

@@ -82,6 +82,7 @@ struct quorum_heirs {
     unsigned char ids[QUORUM_MEMBERS_MAX][QUORUM_NODE_ID_BYTES];
     uint32_t count;
     uint32_t local_count; /* the first ones are in this node's site */
+    uint32_t unsynced;    /* for QUORUM_HEIRS, a bit for each one whose writes count as synced */
     bool is_of_primary;   /* the cluster has made this node a primary; otherwise there are none */
 };
 

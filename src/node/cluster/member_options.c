@@ -28,7 +28,8 @@ struct member_settings member_options_read(const struct options *options) {
         .voters = small(cluster->voters),
         .quorum = small(worker_options_quorum(worker)),
         .awaits_heirs = worker->write_quorum == WRITE_QUORUM_AUTO && options->server.appendonly,
-        .syncs_always = options->server.appendfsync == APPEND_FSYNC_ALWAYS,
+        .syncs_always =
+            options->server.appendonly && options->server.appendfsync == APPEND_FSYNC_ALWAYS,
         .quorum_timeout_ms = (uint64_t)worker->write_quorum_timeout,
         .min_replicas = options->worker.min_replicas_max_lag == 0
                             ? 0

@@ -87,6 +87,7 @@ struct quorum_heirs role_heirs_of(const struct member_role *told) {
     struct quorum_heirs heirs = {
         .count = (uint32_t)SMALLER(told->heir_count, QUORUM_MEMBERS_MAX),
         .local_count = (uint32_t)SMALLER(told->local_heir_count, QUORUM_MEMBERS_MAX),
+        .unsynced = told->unsynced_heirs,
         .is_of_primary = told->kind == MEMBER_PRIMARY,
     };
     for (uint32_t i = 0; i < heirs.count; i++) {

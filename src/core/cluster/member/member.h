@@ -89,6 +89,7 @@ struct member_role {
     const struct raft_id *heirs;
     size_t heir_count;
     size_t local_heir_count; /* they come first; write-quorum auto waits only for them */
+    uint32_t unsynced_heirs; /* a bit for each of these that member_lag_excuses_sync() */
     /* Of a primary: replicas that must get none of its WAL, because their data may be newer. */
     const struct raft_id *withheld;
     size_t withheld_count;
@@ -165,7 +166,7 @@ struct member_settings {
     uint16_t voters;          /* cluster-voters: 3, 5 or 7; 0: as many as can be */
     uint16_t quorum;          /* write-quorum; 1 for auto */
     bool awaits_heirs;        /* write-quorum auto is in effect: member_lag.h */
-    bool syncs_always;        /* appendfsync always */
+    bool syncs_always;        /* appendonly yes and appendfsync always */
     uint64_t quorum_timeout_ms; /* write-quorum-timeout */
     uint16_t min_replicas;      /* min-replicas-to-write, if it is in effect */
     bool no_failover;           /* cluster-replica-no-failover */

@@ -14,6 +14,7 @@
 #define SIZE_UNIT_BYTES UINT64_C(65536)
 #define NODE_COMPRESSES 1U
 #define NODE_HAS_EVICTED 2U
+#define NODE_SYNCS_ALWAYS 4U
 #define PROBE_SPREADS 1u
 #define PROBE_IS_REACTION 2u
 
@@ -73,7 +74,8 @@ static void put_size(struct buffer *out, uint64_t bytes) {
     fields_put_u32(out, units < UINT32_MAX ? (uint32_t)units : UINT32_MAX);
 }
 
-static void put_capacity(struct buffer *out, const struct capacity *capacity) {
+static void put_capacity(struct buffer *out, const struct member_pulse *pulse) {
+    const struct capacity *capacity = &pulse->capacity;
     put_size(out, capacity->options.limit_bytes);
     put_size(out, capacity->usage.used_bytes);
     put_size(out, capacity->usage.saved_bytes);
@@ -82,7 +84,8 @@ static void put_capacity(struct buffer *out, const struct capacity *capacity) {
     put_size(out, capacity->usage.free_disk_bytes);
     fields_put_u8(out, capacity->options.policy);
     fields_put_u8(out, (capacity->options.compresses ? NODE_COMPRESSES : 0U) |
-                           (capacity->usage.has_evicted ? NODE_HAS_EVICTED : 0U));
+                           (capacity->usage.has_evicted ? NODE_HAS_EVICTED : 0U) |
+                           (pulse->syncs_always ? NODE_SYNCS_ALWAYS : 0U));
 }
 
 /* Appends a pulse, with its watermark and the sender's capacity if it has them. */
@@ -103,7 +106,7 @@ static void put_pulse(struct buffer *out, const struct member_pulse *pulse) {
         fields_put_u8(out, pulse->rollback);
     }
     if (pulse->capacity.usage.used_bytes != 0) {
-        put_capacity(out, &pulse->capacity);
+        put_capacity(out, pulse);
     }
 }
 
@@ -303,7 +306,8 @@ static void take_hello(struct fields *fields, unsigned version, struct member_he
     }
 }
 
-static void take_capacity(struct fields *fields, struct capacity *capacity) {
+static void take_capacity(struct fields *fields, struct member_pulse *pulse) {
+    struct capacity *capacity = &pulse->capacity;
     capacity->options.limit_bytes = fields_take_u32(fields) * SIZE_UNIT_BYTES;
     capacity->usage.used_bytes = fields_take_u32(fields) * SIZE_UNIT_BYTES;
     capacity->usage.saved_bytes = fields_take_u32(fields) * SIZE_UNIT_BYTES;
@@ -314,6 +318,7 @@ static void take_capacity(struct fields *fields, struct capacity *capacity) {
     const unsigned flags = fields_take_u8(fields);
     capacity->options.compresses = (flags & NODE_COMPRESSES) != 0;
     capacity->usage.has_evicted = (flags & NODE_HAS_EVICTED) != 0;
+    pulse->syncs_always = (flags & NODE_SYNCS_ALWAYS) != 0;
 }
 
 /* Reads a pulse. Only version 2 can have a watermark and a capacity. */
@@ -333,7 +338,7 @@ static void take_pulse(struct fields *fields, unsigned version, struct member_pu
         pulse->watermark = member_watermark_take(fields);
         pulse->rollback = (enum member_rollback)fields_take_u8(fields);
         if (fields->rest.length >= CAPACITY_BYTES) {
-            take_capacity(fields, &pulse->capacity);
+            take_capacity(fields, pulse);
         }
     }
 }

@@ -24,7 +24,8 @@
  *                        position 8, asked epoch 8, asked at index 8, lease: sent 8, for 4,
  *                        granted: sent 8; in version 2, the sender's watermark, rollback 1, and
  *                        from 0.5.0 on its struct capacity: six sizes 4 each, in units of 64 KiB,
- *                        policy 1, flags 1 (1: it compresses, 2: it has evicted)
+ *                        policy 1, flags 1 (1: it compresses, 2: it has evicted, and from 0.6.0
+ *                        on 4: it syncs each write)
  *   3     forward        an entry (member_state.h), for the leader
  *   4     raft           a message of raft_message.h, its seed zero
  *   5     welcome        absorbed group 20, number of its merge 8
@@ -194,6 +195,7 @@ struct member_pulse {
     struct member_watermark watermark;
     enum member_rollback rollback;
     struct capacity capacity; /* all zeros from an earlier version */
+    bool syncs_always;        /* it has a WAL with appendfsync always; sent with the capacity */
 };
 
 enum member_verdict { MEMBER_ADOPTED, MEMBER_ADOPT_REFUSED, MEMBER_VERDICTS };

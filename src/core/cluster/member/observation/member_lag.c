@@ -20,6 +20,10 @@ bool member_lag_is_limited(const struct member *member) {
     return member->role == MEMBER_PRIMARY && member->plan.settings.awaits_heirs;
 }
 
+bool member_lag_excuses_sync(const struct member *member, const struct member_node *node) {
+    return member->plan.settings.syncs_always && node->is_heard && !node->pulse.syncs_always;
+}
+
 /* Returns the time for which a replica may receive nothing. */
 static uint64_t limit_ms(const struct member *member) {
     const uint64_t limit = READINGS_PER_LIMIT * member->timing.heartbeat_ms;
@@ -61,7 +65,9 @@ struct reading {
 /* Returns the offset that the replica has stored, as far as replies require. */
 static uint64_t stored_by(const struct member *member, const struct member_node *node) {
     const struct member_progress *progress = &node->replica->progress;
-    return member->plan.settings.syncs_always ? progress->synced : progress->written;
+    return member->plan.settings.syncs_always && !member_lag_excuses_sync(member, node)
+               ? progress->synced
+               : progress->written;
 }
 
 /* Applies rules 1 and 2. */
@@ -78,11 +84,7 @@ static void judge(const struct member *member, const struct member_node *node,
     lag->stored = stored;
     const uint64_t backlog = reading->end - SMALLER(reading->end, stored + ORDINARY_BACKLOG_BYTES);
     if (member->now_ms - lag->advanced_ms >= limit_ms(member) + backlog / DISK_BYTES_PER_MS) {
-        lag->fault =
-            stored < progress->written
-                ? "it does not sync its WAL in time. Check its disk, and that it has appendonly "
-                  "yes and appendfsync always like this primary"
-                : "it has stopped acknowledging writes. Check its replication link and its disk";
+        lag->fault = "it has stopped acknowledging writes. Check its replication link and its disk";
     } else if (stored < reading->overdue) {
         lag->fault = "it is too slow for write-quorum-timeout. Check its replication link and its "
                      "disk";

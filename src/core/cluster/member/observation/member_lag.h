@@ -37,6 +37,10 @@ bool member_lag_is_limited(const struct member *member);
 /* Returns the longest interval between readings that detects a stalled replica in time. */
 uint64_t member_lag_reading_ms(const struct member *member);
 
+/* Whether this primary has appendfsync always, and the replica does not. Replies then wait only
+ * until that replica has written them, because it may never sync. */
+bool member_lag_excuses_sync(const struct member *member, const struct member_node *node);
+
 /* Forgets the history of the WAL at the start of an epoch. */
 void member_lag_forget(struct member *member);
 /* Evaluates a new reading. Call it after member_progress_follow() has seen each replica. */

@@ -64,6 +64,7 @@ static void pulse_fill(struct member *member, struct member_pulse *pulse) {
         .watermark = member_self(member)->watermark,
         .rollback = member_rollback(member),
         .capacity = {member->plan.settings.memory, member->replication.usage},
+        .syncs_always = member->plan.settings.syncs_always,
     };
 }
 

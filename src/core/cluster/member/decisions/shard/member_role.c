@@ -5,6 +5,7 @@
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/decisions/moves/member_moves.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
+#include "core/cluster/member/observation/member_lag.h"
 #include "core/oplog/epoch_floor.h"
 
 /* ---- another epoch, another primary: what was promised and granted in the last one is over
@@ -65,6 +66,16 @@ static size_t list_heirs(struct member *member, bool are_remote, struct raft_id 
     return count;
 }
 
+/* Returns member_role.unsynced_heirs. */
+static uint32_t mark_unsynced(const struct member *member, const struct raft_id *heirs,
+                              size_t count) {
+    uint32_t bits = 0;
+    for (size_t i = 0; i < count && i < UINT32_WIDTH; i++) {
+        bits |= (uint32_t)member_lag_excuses_sync(member, member_node_find(member, &heirs[i])) << i;
+    }
+    return bits;
+}
+
 /* Lists the replicas to which a primary must not send its WAL yet. */
 static size_t list_withheld(struct member *member, struct raft_id *withheld) {
     size_t count = 0;
@@ -112,6 +123,7 @@ static bool role_tell(struct member *member) {
     role->local_heir_count = list_heirs(member, false, peers + count);
     role->heir_count =
         role->local_heir_count + list_heirs(member, true, peers + count + role->local_heir_count);
+    role->unsynced_heirs = mark_unsynced(member, peers + count, role->local_heir_count);
     role->withheld_count = list_withheld(member, peers + count + role->heir_count);
     const size_t total = count + role->heir_count + role->withheld_count;
     uint64_t hash = XXH3_64bits(role, sizeof(*role));
