@@ -839,9 +839,11 @@ bool quorum_gate_is_full(const struct connection *connection) {
 }
 
 size_t quorum_gate_memory_bytes(const struct connection *connection) {
-    size_t bytes = quorum_gate_bytes(connection);
-    if (connection->quorum != NULL) {
-        LIST_FOR_EACH(link, &connection->quorum->outputs) {
+    const struct quorum_gate *gate = connection->quorum;
+    size_t bytes = 0;
+    if (gate != NULL) {
+        bytes = sizeof(*gate) + gate->held_bytes + gate->marks_capacity * sizeof(*gate->marks);
+        LIST_FOR_EACH(link, &gate->outputs) {
             const struct reply *reply = &LIST_ENTRY(link, struct held_output, link)->reply;
             bytes = bytes - reply_bytes(reply) + reply_memory_bytes(reply);
         }
@@ -851,9 +853,7 @@ size_t quorum_gate_memory_bytes(const struct connection *connection) {
 
 size_t quorum_gate_bytes(const struct connection *connection) {
     const struct quorum_gate *gate = connection->quorum;
-    return gate == NULL
-               ? 0
-               : sizeof(*gate) + gate->held_bytes + gate->marks_capacity * sizeof(*gate->marks);
+    return gate == NULL ? 0 : gate->held_bytes + gate->marks_count * sizeof(*gate->marks);
 }
 
 /* ---- the worker ---- */

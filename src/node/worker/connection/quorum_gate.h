@@ -101,7 +101,8 @@ struct wait_span quorum_gate_current_wait(const struct connection *connection);
 bool quorum_gate_is_full(const struct connection *connection);
 /* Bytes that are held, with what is noted of them. */
 size_t quorum_gate_bytes(const struct connection *connection);
-/* The same, but a block that others also hold counts only by its share. */
+/* The same with the gate's own memory, but a block that others also hold counts only by its
+ * share. */
 size_t quorum_gate_memory_bytes(const struct connection *connection);
 /* Removes the marks of the pushes after `begin`, so that the next mark covers them all. Returns
  * false, and changes nothing, if a mark of other output is among them. */
