@@ -184,6 +184,9 @@ def lost_watch(lab: Lab) -> None:
     """The client watches a key that then changes."""
     lab.node.tell("SET {x}watched 1")
     sends("WATCH {x}watched", "EXPIRE {x}watched 100000")(lab)
+    if lab.entry is not lab.node:
+        # One shard refuses this script and another finds the change. Their random IDs decide which is asked first.
+        lab.spared.add("(script with an undeclared key)")
 
 
 # ---- conditions of the node ----
