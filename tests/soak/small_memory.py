@@ -101,13 +101,15 @@ def downsize_replica(session: Session) -> None:
 
 
 def downsize_all_replicas(session: Session) -> None:
-    """Makes all replicas of a shard too small, and restarts its primary. The restart must be approved with a warning."""
+    """Makes all replicas of a shard too small, and restarts its primary. The restart must be approved with a warning.
+    The successor then returns the role, or evicts if the primary is too late."""
     with _shortage(session) as shortage:
         primary, *replicas = session.deployment.fullest_shard()
         for replica in replicas:
             shortage.downsize(replica)
         session.restart_when_stoppable(primary)
-        assert any(map(session.deployment.evictions.has_evicted, replicas)), "the new primary is not too small"
+        session.deployment.wait("the small successor gives way or evicts", lambda: primary.is_healthy("primary") or any(
+            map(session.deployment.evictions.has_evicted, replicas)))
 
 
 def _migrate_without_memory(shortage: Shortage, targets: list[Machine], *words: str) -> None:

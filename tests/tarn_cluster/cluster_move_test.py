@@ -510,7 +510,7 @@ class Secured(WithCertificates):
         self.addCleanup(server.kill)
         Link(Address("127.0.0.1", server.port), Access()).ask_in_turn([
             ("CLUSTER", "ADDSLOTSRANGE", 0, 16383), ("CONFIG", "SET", "slowlog-log-slower-than", 0, "slowlog-max-len", 9999),
-            ("ACL", "SETUSER", user, "on", f">{user}-password", "~*", "+@all"), ("ACL", "SETUSER", "default", "off")])
+            ("ACL", "SETUSER", user, "on", f">{user}-password", "~*", "&*", "+@all"), ("ACL", "SETUSER", "default", "off")])
         link = Link(Address("127.0.0.1", port), Access(user, f"{user}-password", self.tls))
         wait_until("the cluster serves", lambda: "cluster_state:ok" in link.text("CLUSTER", "INFO"))
         return link
