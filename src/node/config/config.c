@@ -3,6 +3,7 @@
 #include "base/glob.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/config/config_losses.h"
 #include "node/config/config_overrides.h"
 #include "node/config/config_persistence.h"
 #include "node/config/config_reader.h"
@@ -611,7 +612,7 @@ void config_sources_free(struct config *fresh) {
 }
 
 /* Loads a second configuration from the same sources, without repeating earlier notes. Returns NULL
- * if that fails. */
+ * if that fails, or if the sources look truncated. */
 static struct config *sources_load(const struct config *config, struct buffer *notes,
                                    struct buffer *error) {
     struct config *fresh = config_sources_new(config);
@@ -620,7 +621,8 @@ static struct config *sources_load(const struct config *config, struct buffer *n
     for (size_t i = 0; i < config->count; i++) {
         fresh->entries[i].noted = config->entries[i].noted;
     }
-    if (config_load(fresh, notes, error) == CONFIG_REQUEST_FAIL) {
+    if (config_load(fresh, notes, error) == CONFIG_REQUEST_FAIL ||
+        !config_losses_check(config, fresh, error)) {
         config_sources_free(fresh);
         return NULL;
     }

@@ -74,6 +74,7 @@ static bool line_load(struct loading *loading, const struct line *line) {
     } else if (span_is(words[0], "include") && count == 2) {
         done = loading_include(loading, words[1], &reason);
     } else {
+        loading->config->has_file_settings = true;
         done = loading_words(loading, words, count, &reason);
     }
     if (!done && reason.length == 0) {

@@ -1168,7 +1168,7 @@ START_TEST(the_built_in_save_rules_follow_appendonly_until_somebody_sets_rules) 
     ck_assert(SETS("appendonly", "no", "cold-size-max", "0"));
     GETS(HOURLY, "save");
     reload_with("save 5 5\n");
-    reload_with("");
+    reload_with("timeout 0\n");
     ck_assert(SETS("appendonly", "no"));
     GETS(AS_REDIS, "save");
 }
@@ -1185,7 +1185,7 @@ START_TEST(save_off_at_run_time_never_turns_the_wal_off) {
     GETS("appendonly=yes;", "appendonly");
     restart();
     GETS("appendonly=no;", "appendonly");
-    reload_with("");
+    reload_with("timeout 0\n");
     GETS("appendonly=yes;" HOURLY, "appendonly", "save");
     reload_with("save \"\"\n");
     GETS("appendonly=yes;save=;", "appendonly", "save");
@@ -1286,6 +1286,60 @@ START_TEST(reloading_a_bad_file_changes_nothing) {
     ck_assert(!config_reload(config, &notes, &error));
     ck_assert_ptr_nonnull(strstr(text(&error), "/a.conf', at line 2\n>>> 'hz x'\n"));
     ck_assert_int_eq(options.server.port, 7);
+}
+END_TEST
+
+START_TEST(reloading_refuses_a_file_that_has_lost_all_settings) {
+    file_write("a.conf", "# hz 20\n");
+    ck_assert_int_eq(STARTS("a.conf", "--timeout", "5"), CONFIG_REQUEST_RUN);
+    reload_with("");
+    reload_with("port 7\n");
+    file_write("a.conf", "# The port\n");
+    ck_assert(!config_reload(config, &notes, &error));
+    ck_assert_ptr_nonnull(strstr(text(&error), "has lost all of its settings"));
+    ck_assert_int_eq(options.server.port, 7);
+}
+END_TEST
+
+START_TEST(reloading_counts_the_settings_of_a_file_that_the_command_line_includes) {
+    file_write("a.conf", "port 7\ntimeout 5\n");
+    ck_assert_int_eq(STARTS("--include", "a.conf"), CONFIG_REQUEST_RUN);
+    reload_with("port 7\n");
+    file_write("a.conf", "");
+    ck_assert(!config_reload(config, &notes, &error));
+}
+END_TEST
+
+START_TEST(reloading_removes_the_password_only_on_purpose) {
+    static const struct {
+        const char *before;
+        const char *after;
+        bool is_accepted;
+    } cases[] = {
+        {"requirepass x\n", "hz 20\n", false},
+        {"requirepass x\nuser ann on >a\n", "user ann on >a\n", false},
+        {"requirepass x\nuser default on nopass\n", "user default on nopass\n", false},
+        {"user ann on\nuser default on >x\n", "user ann on\n", false},
+        {"user default off\n", "hz 20\n", false},
+        {"requirepass \"\"\nuser default on >x\n", "requirepass \"\"\n", false},
+        {"aclfile open.acl\nrequirepass x\n", "aclfile open.acl\n", false},
+        {"aclfile closed.acl\nrequirepass x\n", "aclfile closed.acl\n", true},
+        {"requirepass x\n", "requirepass \"\"\n", true},
+        {"requirepass x\n", "user default on >y\n", true},
+        {"user default on >x\n", "requirepass y\n", true},
+        {"user default on >x\n", "requirepass \"\"\n", true},
+        {"user default on >x\n", "user default on nopass ~* &* +@all\n", true},
+    };
+    file_write("open.acl", "user ann on >a\n");
+    file_write("closed.acl", "user default on >y\n");
+    for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
+        file_write("a.conf", cases[i].before);
+        restart();
+        file_write("a.conf", cases[i].after);
+        buffer_clear(&error);
+        ck_assert_msg(config_reload(config, &notes, &error) == cases[i].is_accepted, "%zu", i);
+        ck_assert(cases[i].is_accepted || strstr(text(&error), "requirepass \"\"") != nullptr);
+    }
 }
 END_TEST
 
@@ -1407,6 +1461,9 @@ int main(void) {
         reloading_tells_that_renames_need_a_restart,
         reloading_notes_an_option_without_meaning_once,
         reloading_a_bad_file_changes_nothing,
+        reloading_refuses_a_file_that_has_lost_all_settings,
+        reloading_counts_the_settings_of_a_file_that_the_command_line_includes,
+        reloading_removes_the_password_only_on_purpose,
         the_manual_names_every_option_that_has_a_meaning,
         help_starts_with_common_options_that_exist,
     };
