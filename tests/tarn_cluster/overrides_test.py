@@ -349,7 +349,9 @@ class Overrides(undo_test.Tools):
                                ("CONFIG SET timeout 5 maxmemory", "syntax error"),
                                ("CONFIG SET cold-size-max 1gb", "needs appendonly yes"),
                                ("CONFIG OVERRIDE SET timeout 5 maxmemory 100", "no key would fit"),
-                               ("CONFIG SET maxmemory 100 maxmemory-policy allkeys-lru", "Give maxmemory a unit"),
+                               ("CONFIG SET maxmemory 100 maxmemory-policy allkeys-lru", "no key would fit"),
+                               ("CONFIG SET maxmemory 1mb maxmemory-policy volatile-lru", "no key would fit"),
+                               ("CONFIG SET maxmemory 1", "no key would fit"),
                                ("CONFIG OVERRIDE SET requirepass sesame", "cannot have an override")):
             self.assertIn(error, str(node.send(command)[0]))
         node.send("AUTH old sesame-old", "MULTI", "ACL SETUSER app", "CONFIG SET timeout 5")

@@ -207,11 +207,10 @@ static void update_default_password(struct cluster_plan *plan, struct span passw
     }
 }
 
-/* Plans the overrides of CONFIG SET, or with is_stored those of CONFIG OVERRIDE SET. */
-static void plan_options(struct cluster_plan *plan, const struct span *args, uint32_t args_count,
-                         bool is_stored) {
+/* An override outlasts a restart, so its value must pass the same checks as a line in a file. */
+void plan_config_set(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
     const struct config_trial trial = {.is_local = plan->is_local,
-                                       .is_stored = is_stored,
+                                       .is_stored = true,
                                        .check = option_changes_check,
                                        .context = plan->server};
     if (!config_try(plan->server->config, args + 2, (args_count - 2) / 2, &trial, plan->error)) {
@@ -225,10 +224,6 @@ static void plan_options(struct cluster_plan *plan, const struct span *args, uin
             update_default_password(plan, args[i + 1]);
         }
     }
-}
-
-void plan_config_set(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
-    plan_options(plan, args, args_count, false);
 }
 
 /* Returns the option's row if it can have an override. Otherwise refuses the plan. */
@@ -260,6 +255,6 @@ void plan_config_override(struct cluster_plan *plan, const struct span *args, ui
         }
     }
     if (sets && require_shared_config(plan)) {
-        plan_options(plan, args + 1, args_count - 1, true);
+        plan_config_set(plan, args + 1, args_count - 1);
     }
 }
