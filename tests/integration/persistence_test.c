@@ -1,6 +1,7 @@
 /* What clients see of persistence: INFO, CONFIG SET of the log's options, SAVE and its like. */
 #include "tests/integration/server.h"
 
+#include <limits.h>
 #include <sys/stat.h>
 
 static void expect_field(redisContext *client, const char *field) {
@@ -48,6 +49,33 @@ START_TEST(a_log_that_is_switched_off_is_put_away) {
     EXPECT(client, "+OK", "SET key 2");
     ck_assert(server_has(&server, "log.old"));
     redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(a_startup_without_the_former_wal_warns_once) {
+    static const char warning[] = "has no append-only log (WAL)";
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    ck_assert_uint_eq(server_log_count(&server, warning), 0);
+    EXPECT(client, "+OK", "SET saved 1");
+    EXPECT(client, "+OK", "SAVE");
+    EXPECT(client, "+OK", "SET later 2");
+    redisFree(client);
+    server_kill(&server);
+    char source[PATH_MAX];
+    char target[PATH_MAX];
+    snprintf(source, sizeof(source), "%s/log", server.folder);
+    snprintf(target, sizeof(target), "%s/log.old", server.folder);
+    ck_assert_int_eq(rename(source, target), 0);
+    server_restart(&server, server_worker_options[_i], NULL);
+    server_expect_log(&server, "Any writes after the snapshot are missing");
+    client = server_connect(&server);
+    EXPECT(client, ":1", "EXISTS saved later");
+    redisFree(client);
+    server_kill(&server);
+    server_restart(&server, server_worker_options[_i], NULL);
+    ck_assert_uint_eq(server_log_count(&server, warning), 0);
     server_stop(&server);
 }
 END_TEST
@@ -379,6 +407,7 @@ int main(void) {
     const TTest *tests[] = {
         a_log_that_is_switched_on_keeps_what_was_there_and_what_comes,
         a_log_that_is_switched_off_is_put_away,
+        a_startup_without_the_former_wal_warns_once,
         a_log_that_cannot_be_switched_off_stays_and_goes_later,
         appendfsync_changes_how_the_log_syncs_from_then_on,
         changes_are_counted_since_the_last_save,

@@ -709,6 +709,29 @@ static void log_folder_close(struct persistence *persistence) {
     }
 }
 
+/* Warns if the server has used this directory before, but its WAL is gone. Startup continues,
+ * because restoring a file leaves the directory in the same state. */
+static void warn_of_missing_wal(const struct server *server) {
+    const struct persistence *persistence = server->persistence;
+    const struct start_found found = found_of(server);
+    const bool expects_wal = server->options->server.appendonly || persistence->is_implied_off;
+    /* Another node without a snapshot has nothing to serve, and may not have begun its WAL. */
+    const bool may_serve =
+        persistence->snapshot != nullptr || start_role(&found) == START_AS_PRIMARY;
+    if (!persistence->claim.had_owner || persistence->redis.has_wal || !expects_wal || !may_serve) {
+        return;
+    }
+    log_warning(
+        "WARNING: This server has used %s before, but %s/ has no append-only log (WAL). %s. "
+        "This is expected if you have restored a backup, switched from Redis, or had the "
+        "WAL turned off. Otherwise, stop the server before clients write, and put the WAL "
+        "back or restore a backup.",
+        server->options->server.dir, server_file_name(server, SAVING_LOG).text,
+        persistence->snapshot != nullptr ? "Any writes after the snapshot are missing"
+        : persistence->has_imported      ? "Any writes after the imported file are missing"
+                                         : "The server starts without data");
+}
+
 /* Logs the result of the loading. Returns 0 or an exit code. */
 static int end_loading(struct server *server) {
     struct persistence *persistence = server->persistence;
@@ -728,6 +751,7 @@ static int end_loading(struct server *server) {
                                                     : START_IMPORT_NONE,
                           !persistence->has_skipped);
         redis_data_warn(redis);
+        warn_of_missing_wal(server);
     }
     if (code == 0 && (persistence->is_found || persistence->has_imported) &&
         persistence->is_implied_off) {
