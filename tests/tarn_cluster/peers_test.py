@@ -13,7 +13,7 @@ from compat.cluster import wait_until
 from peer_nodes import PASSWORD, Peer, PeersCase
 from tarn_cluster.cluster import read_cluster
 from tarn_cluster.link import Access, Address, NodeError
-from undo_test import TARN_SERVER
+from undo_test import TARN_SERVER, TOP
 
 
 class Formation(PeersCase):
@@ -60,6 +60,19 @@ class Formation(PeersCase):
         for words in ("ADDSLOTS", 1), ("SETSLOT", 1, "NODE", first.ask("CLUSTER", "MYID")):
             with self.assertRaisesRegex(redis.ResponseError, "waiting for its cluster-peers"):
                 first.ask("CLUSTER", *words)
+
+    def test_check_names_a_missing_login_of_the_replicas(self) -> None:
+        for peer in self.configure(3):
+            peer.start("--cluster-secret", "")
+        for peer in self.peers:
+            peer.await_reason("to be in sync")
+            said = subprocess.run([f"{TOP}/utils/tarn-cluster", "check", "--node", f"127.0.0.1:{peer.port}"], capture_output=True,
+                                  text=True, env={**os.environ, "REDISCLI_AUTH": PASSWORD}, timeout=60, check=False).stdout
+            self.assertRegex(said, "NOAUTH. Set the same cluster-secret")
+        for peer in self.peers:
+            peer.stop()
+            peer.start()
+        self.await_health()
 
     def test_each_peer_returns_from_an_empty_disk(self) -> None:
         self.form()

@@ -118,11 +118,21 @@ def _recover_elsewhere(cluster: Cluster) -> str:
     return suggest(other.address, cluster.access, "tarn-cluster", "recover") if other else "tarn-cluster recover --node MEMBER"
 
 
+def _lacks_replica_login(node: Node) -> bool:
+    """Whether the node requires a password, but has none for its own primary. False if its options are hidden."""
+    options = node.options or {}
+    has_password = bool(options.get("requirepass")) or "nopass" not in (node.users or {}).get("default", "nopass").split()
+    return has_password and options.get("cluster-secret") == "" and options.get("masterauth") == ""
+
+
 def _end_waiting(cluster: Cluster, node: Node) -> str:
     """Returns the advice for a node that waits for its peers. With cluster-bootstrap no, empty peers wait forever."""
     create = f"if every node of the cluster has lost its data, {CREATE_AGAIN}"
     if "no peer belongs to a cluster" in node.waiting_for:
         return either("if a data directory of the cluster still exists, start its node with it", create)
+    if "to be in sync" in node.waiting_for and _lacks_replica_login(node):
+        return ("the nodes have a password, but neither cluster-secret nor masterauth, so a primary refuses its replicas with "
+                "NOAUTH. Set the same cluster-secret in the config file of every node, and restart them")
     only_joins = not node.keys and (node.options or {}).get("cluster-bootstrap") == "no"
     return either("start all nodes in cluster-peers, with the same list and cluster-secret",
                   "if their cluster has permanently lost most of its nodes: " + cluster.suggest("recover"),
