@@ -207,6 +207,7 @@ class Balancer(Scripts, PeersCase):
 
     def test_unsharding_releases_the_balancer(self):
         self.assertIn("in 1 shard (and 1 without slots)", self.tool("status"))
+        self.assertNotIn("until you choose sharding", self.tool("check", status=1))
         self.follow_steps(self.tool("scripts"))
         self.await_balance()
         self.assertEqual(self.run_script(), 2)

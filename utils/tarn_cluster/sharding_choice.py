@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Dict, Iterable, List, Optional, Sequence
 
 from .cluster import Cluster
-from .database_set import DatabaseSet, databases_text
+from .database_set import DatabaseSet, databases_text, parse_databases
 from .node import Node
 from .plan import Holder, Move
 
@@ -51,9 +51,15 @@ def plan_lines(cluster: Cluster, moves: Sequence[Move]) -> List[str]:
                        "first choose another database to shard: " + cluster.suggest("databases", "--sharded", "DB"))
 
 
+def _is_configured(cluster: Cluster) -> bool:
+    """Whether every node with readable options has chosen to shard database 0 in cluster-sharded-databases."""
+    texts = [node.options.get("cluster-sharded-databases") for node in cluster.nodes.values() if node.options]
+    return bool(texts) and all(text and 0 in parse_databases(text) for text in texts)
+
+
 def check_notes(cluster: Cluster) -> List[str]:
     """Says how to choose, for a cluster that has a shard without slots."""
-    if not is_pending(cluster):
+    if not is_pending(cluster) or _is_configured(cluster):
         return []
     return ["Note: one shard keeps all slots until you choose sharding, because Lua scripts cannot span shards. Rebalancing "
             "shards database 0. To shard another database instead, first run: " + cluster.suggest("databases", "--sharded", "DB")]

@@ -333,6 +333,10 @@ function shardingFindings(model, cluster) {
     if (!hasPorts || owners.length !== 1 || !isIdle || !cluster.spread_databases) {
         return [];
     }
+    // Unsafe scripts hold the balancer even after the choice, and scriptFindings() has their remedy.
+    if (cluster.unsafe_scripts > 0) {
+        return [];
+    }
     return [{
         level: "note",
         title: "One shard keeps all slots until you choose sharding",
