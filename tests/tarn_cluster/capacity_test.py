@@ -402,5 +402,20 @@ class Scale(Servers):
         for pod in pods:
             self.limit(pod, 0.5)
         self.scale(pods, "--yes", "--force")
-        self.assertEqual(primary.ask("CONFIG", "GET", "cluster-replica-no-failover")[1], b"yes")
         self.assertEqual(sorted(pod.info("role") for pod in pods), ["master", "slave", "slave"])
+
+    def test_an_aborted_drain_lets_the_leaving_pods_be_promoted_again(self) -> None:
+        self.form(4, replicas=3)
+        primary, = self.primaries()
+        pods = [node for node in self.nodes if node is not primary]
+        self.fill(primary)
+        for pod in pods:
+            self.limit(pod, 0.5)
+        during = []
+
+        def abort(*_: object) -> None:
+            during.append(primary.ask("CONFIG", "GET", "cluster-replica-no-failover")[1])
+            raise NodeError("the connection was lost")
+        with mock.patch("tarn_cluster.members.forget", abort):
+            self.scale(pods, "--yes", "--force", status=REFUSED)
+        self.assertEqual([*during, primary.ask("CONFIG", "GET", "cluster-replica-no-failover")[1]], [b"yes", b"no"])
