@@ -132,12 +132,24 @@ def half_way(upgrade: Upgrade, slots: list[int]) -> None:
         expect(answer.payload.decode(), "Upgrade them first: ", *[node.address for node in old])
 
 
+def check_names_old_primaries(upgrade: Upgrade, slots: list[int]) -> None:
+    """Only the replicas have write-quorum auto. That is no difference in options, but the shards are still asynchronous."""
+    said = subprocess.run([os.path.join(COMPAT, "..", "utils", "tarn-cluster"), "check", "--node", upgrade.cluster.first.address],
+                          check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+    for slot in slots:
+        expect(said, f"{upgrade.primary(slot).address}.* still replicates asynchronously")
+    if said.count("write-quorum") != 1:
+        raise SmokeError(f"check reports another problem with write-quorum:\n{said}")
+
+
 def upgrade_all(upgrade: Upgrade, slots: list[int]) -> None:
     """Upgrades the replicas, takes one node back to the old version, and then upgrades all nodes."""
     old = upgrade.cluster.first.server.arguments[0]
     knows_server = upgrade.cluster.first.ask("EVAL", "return pcall(function() return server end) and 1 or 0", 0) == b"1"
     for slot in slots:
         upgrade.replace(upgrade.replica(slot))
+    if not upgrade.has_quorum:
+        check_names_old_primaries(upgrade, slots)
     half_way(upgrade, slots)
     if not knows_server:
         expect(load_library(upgrade.primary(slots[2]), VALKEY_LIBRARY), "Upgrade them first: ")
