@@ -504,6 +504,11 @@ START_TEST(what_waits_for_the_disk_of_a_demoted_primary_is_kept_too) {
     struct server two = start(server_worker_options[1 - _i]);
     redisContext *first = server_connect(&one);
     redisContext *second = server_connect(&two);
+    EXPECT(first, "+OK", "SET shared 1");
+    follow(second, one.port);
+    expect_soon(second, "1", "GET shared");
+    wait_for_link(second, true);
+    EXPECT(second, "+OK", "REPLICAOF NO ONE");
     EXPECT(first, "+OK", "DEBUG POPULATE 1000 key 100");
     EXPECT(second, "+OK", "SET other 1");
     limit_files(&one, 4096);

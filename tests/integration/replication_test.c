@@ -679,7 +679,7 @@ START_TEST(a_replica_promoted_during_a_sync_from_an_empty_primary_can_follow_aga
     follow(replica, primary.port);
     wait_for_link(replica, true);
     expect_same(client, replica);
-    ck_assert_int_eq(info(replica, "tarn_divergence_keys"), 1);
+    ck_assert_int_eq(info(replica, "tarn_rescue_snapshots"), 1);
     redisFree(replica);
     redisFree(client);
     server_stop(&second);

@@ -291,6 +291,7 @@ void server_remove_folder(const char *folder) {
                                            "clock-status",
                                            "undo-status",
                                            "compression-used",
+                                           "*rescue-*",
                                            "sync-in-progress"};
     char path[128];
     for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++) {

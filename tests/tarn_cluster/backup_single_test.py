@@ -3,8 +3,11 @@
 import hashlib
 import json
 import os
+import re
+import shlex
 import shutil
 import subprocess
+from itertools import product
 from pathlib import Path
 
 from compat.cluster import wait_until
@@ -41,6 +44,65 @@ class SingleServers(Tools):
         node.ask("JSON.SET", "doc", "$", "[1]")
         payload: bytes = node.ask("DUMP", "doc")
         return payload[:1] + b"\x03doc" + payload[1:-10]
+
+    @staticmethod
+    def await_sync(replica: Node, keys: int) -> None:
+        wait_until("the replica has synced", lambda: replica.info("master_link_status") == "up" and len(replica.data()) == keys)
+
+    @staticmethod
+    def crash(node: Node, loses_files: bool = False) -> None:
+        """Kills the server, and starts it again."""
+        node.server.process.kill()
+        node.server.process.wait()
+        node.close()
+        if loses_files:
+            node.server.remove()
+            os.mkdir(node.server.directory)
+        node.server.start()
+
+    def restore_rescued(self, status: int = 0) -> None:
+        """Runs the commands that `check` prints for the only rescue snapshot."""
+        said = self.tool("check", status=status)
+        self.assertIn("restarted empty or REPLICAOF named an unrelated server", said)
+        self.assertNotIn("failover", said)
+        (export, restore), = re.findall("tarn-snapshot (.*) && tarn-cluster (.*)", said)
+        subprocess.run([Path(TARN_SERVER).resolve().with_name("tarn-snapshot"), *shlex.split(export)], cwd=self.folder,
+                       check=True, capture_output=True)
+        verb, rdb, *options = shlex.split(restore)
+        self.tool(verb, Path(self.folder, rdb), *options, "--yes")
+
+    def test_a_persistent_replica_keeps_a_copy_when_its_primary_restarts_empty(self) -> None:
+        for program in TARN_SERVER, REDIS_SERVER:
+            with self.subTest(program):
+                primary = self.use("--appendonly", "no", program=program)
+                primary.ask_in_turn([("SET", *pair) for pair in DATA.items()])
+                follows = ("--replicaof", "127.0.0.1", str(primary.server.port))
+                replica, cache = self.start(*follows), self.start(*follows, "--appendonly", "no")
+                for node in replica, cache:
+                    self.await_sync(node, len(DATA))
+                self.crash(replica)     # The sync after a restart is no loss.
+                self.await_sync(replica, len(DATA))
+                self.crash(primary, loses_files=True)
+                for node in replica, cache:
+                    self.await_sync(node, 0)
+                self.assertEqual([node.info("tarn_rescue_snapshots") for node in (replica, cache)], ["1", "0"])
+                self.assertIn("may have restarted empty", replica.server.log_tail(100))
+                self.crash(replica)
+                self.await_sync(replica, 0)
+                self.restore_rescued(status=1)      # The servers differ in appendonly.
+                self.assertEqual(primary.data(), DATA)
+
+    def test_a_mistaken_replicaof_keeps_a_copy(self) -> None:
+        for program, options in product((TARN_SERVER, REDIS_SERVER), ((), ("--appendonly", "no", "--save", "3600 1"))):
+            with self.subTest((program, options)):
+                other, node = self.use(program=program), self.use(*options)
+                other.ask("SET", "other", 1)
+                node.ask_in_turn([("SET", *pair) for pair in DATA.items()])
+                node.ask("REPLICAOF", *other.address)
+                self.await_sync(node, 1)
+                node.ask_in_turn([("REPLICAOF", "NO", "ONE"), ("FLUSHALL",)])
+                self.restore_rescued()
+                self.assertEqual(node.data(), DATA)
 
     def test_data_goes_from_redis_to_tarn_to_redis_to_a_cluster(self) -> None:
         self.use(program=REDIS_SERVER).ask_in_turn([

@@ -353,7 +353,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A standby node saved data that the home site may have lost. Run tarn-cluster check."
+          summary: "A replica saved data that its primary may have lost. Run tarn-cluster check."
           description: "On {{ $labels.instance }}. See TarnRescueSnapshot in docs/operations.md."
       - alert: TarnRescueFailing
         expr: "tarn_rescue_failing == 1"
@@ -361,7 +361,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A standby node cannot save data that the home site may have lost. Free disk space."
+          summary: "A replica cannot save data that its primary may have lost. Free disk space."
           description: "On {{ $labels.instance }}. See TarnRescueFailing in docs/operations.md."
       - alert: TarnForwardingFails
         expr: "increase(tarn_forward_timeouts_total[5m]) > 0"

@@ -13,7 +13,7 @@ from .compression import of_compression
 from .effort import size_text
 from .fence import COUNT_OPTION, LAG_OPTION, LAG_UNIT, STAGE_UNIT, Stage, stage_of
 from .findings_membership import LONE_NODE_WARNING, discard_stray, of_membership, restart_empty
-from .findings_sites import SITE_WARNINGS, of_site_outage, of_standby
+from .findings_sites import SITE_WARNINGS, of_rescues, of_site_outage, of_standby
 from .findings_users import of_users
 from .forwarding import troubles
 from .jobs import Job
@@ -51,7 +51,7 @@ CHECK_BUS = "check the server logs, and that its cluster bus port is reachable"
 def findings(cluster: Cluster) -> List[Finding]:
     """Returns all problems, the worst first."""
     if cluster.is_single:
-        return [*_of_nodes(cluster), *of_settings(cluster), *_of_clocks(cluster)]
+        return [*of_rescues(cluster), *_of_nodes(cluster), *of_settings(cluster), *_of_clocks(cluster)]
     return of_site_outage(cluster) or of_membership(cluster) or list(dict.fromkeys([
         *_of_shards(cluster), *_of_slots(cluster), *_of_fences(cluster), *_of_databases(cluster), *_of_nodes(cluster),
         *_of_copies(cluster), *_of_voters(cluster), *_of_warnings(cluster), *_of_clocks(cluster), *troubles(cluster),
@@ -100,7 +100,8 @@ def divergence_notes(cluster: Cluster) -> List[str]:
     """Points out the writes that a failover has discarded. sites.replay_notes() covers the standby site."""
     nodes = [node.address for node in cluster.nodes.values()
              if not node.is_standby and node.number("tarn_divergence_effects")]
-    return [f"Note: a failover discarded writes of {named(nodes)}, which may include acknowledged ones. They were saved in "
+    cause = "a failover, or a sync with a primary that lacked them," if cluster.is_single else "a failover"
+    return [f"Note: {cause} discarded writes of {named(nodes)}, which may include acknowledged ones. They were saved in "
             "divergence files. See: tarn-log diverged list"] if nodes else []
 
 

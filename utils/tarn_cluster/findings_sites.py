@@ -77,14 +77,20 @@ def _switchover(cluster: Cluster, advice: str) -> Finding:
                    + switch_progress(list(cluster.nodes.values())), advice)
 
 
-def of_standby(cluster: Cluster) -> Iterator[Finding]:
-    """Returns what would make a promotion fail, or lose more than the latest writes."""
-    home, standby = cluster.sites.home, cluster.sites.standby
+def of_rescues(cluster: Cluster) -> Iterator[Finding]:
+    """Names the nodes that cannot save a rescue snapshot."""
+    source = "the primary" if cluster.is_single else "the cluster"
     if failing := [node.address for node in cluster.nodes.values() if node.number("tarn_rescue_failing")]:
-        yield Finding(Trouble.RESCUE_FAILS, "the cluster may have lost data. These nodes cannot save their copy in a rescue "
+        yield Finding(Trouble.RESCUE_FAILS, f"{source} may have lost data. These nodes cannot save their copy in a rescue "
                       f"snapshot, and replicate nothing until they can: {named(failing)}",
                       "keep these nodes running, and free up disk space or repair their disks. Up to two earlier rescue "
                       "snapshots stay until you move or delete them")
+
+
+def of_standby(cluster: Cluster) -> Iterator[Finding]:
+    """Returns what would make a promotion fail, or lose more than the latest writes."""
+    home, standby = cluster.sites.home, cluster.sites.standby
+    yield from of_rescues(cluster)
     if cluster.sites.is_switching:
         yield _switchover(cluster, either(
             "to wait for it: " + cluster.suggest("site", "switch", home),

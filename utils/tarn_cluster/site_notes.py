@@ -1,4 +1,4 @@
-"""The notes of `check` about data that a cluster with two sites may lose, or has rescued. Pure functions."""
+"""The notes of `check` about data that a cluster with two sites may lose, and about rescue snapshots. Pure functions."""
 
 from __future__ import annotations
 
@@ -87,16 +87,36 @@ def _restore_steps(cluster: Cluster, groups: List[List[RescueFile]]) -> Iterator
     yield "delete the snapshots and their exports when you no longer need them"
 
 
+def _single_restore_steps(cluster: Cluster) -> Iterator[str]:
+    """Says how to restore the rescue snapshots of servers outside a cluster. Their names have the time of the loss."""
+    files = [(name, node) for node in cluster.nodes.values()
+             for name in node.info.get("tarn_rescue_files", "").split(",") if name]
+    if not files:
+        return
+    yield ("Note: a full sync replaced the data of a replica, because its primary restarted empty or REPLICAOF named an "
+           "unrelated server. The replica first saved a rescue snapshot. To restore the missing keys, keep this order (newest "
+           "data first), because existing keys are not replaced:")
+    yield "if REPLICAOF was a mistake, first correct it, and name the server that should have the keys with --node"
+    for name, node in sorted(files, key=lambda file: file[0].rpartition("rescue-")[2], reverse=True):
+        path, rdb = shlex.quote(os.path.join(node.info["tarn_rescue_dir"], name)), name + ".rdb"
+        yield (f"{node.address} has a snapshot; run on that machine: tarn-snapshot export {path} {shlex.quote(rdb)} && "
+               + cluster.suggest("restore", rdb))
+    yield "delete the snapshots and their exports when you no longer need them"
+
+
 def rescue_notes(cluster: Cluster) -> Iterator[str]:
-    """Says where the data is that the home site may have lost."""
+    """Says where the data is that the home site, or a primary outside a cluster, may have lost."""
+    source = "the primary" if cluster.is_single else "the home site"
     if cluster.sites.standby and _is_home_rolled_back(cluster):
         yield (f"Note: site {cluster.sites.standby} has a newer cluster topology. If site {cluster.sites.home} was restored "
                "from old disks, continue with the newer data: " + suggest_at(cluster, cluster.sites.standby, "site", "promote"))
     for node in cluster.nodes.values():
         if node.number("tarn_rescue_in_progress"):
-            yield f"Note: the home site may have lost data, so {node.address} is saving a rescue snapshot. Keep it running"
+            yield f"Note: {source} may have lost data, so {node.address} is saving a rescue snapshot. Keep it running"
         if deleted := node.number("tarn_rescue_snapshots") and node.number("tarn_rescue_deleted"):
             yield (f"Note: {node.address} deleted {count_text(deleted, 'rescue snapshot')} to free disk space, and kept "
                    "the oldest and the largest. See its server log")
-    if groups := _rescue_files(cluster):
+    if cluster.is_single:
+        yield from filter(None, ["\n    ".join(_single_restore_steps(cluster))])
+    elif groups := _rescue_files(cluster):
         yield "\n    ".join(_restore_steps(cluster, groups))

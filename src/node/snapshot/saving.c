@@ -223,7 +223,10 @@ static bool look(struct saving *saving, enum saving_job job, struct saving_outco
     if (job == SAVING_SNAPSHOT) {
         saving_rdb_give_up(saving); /* Who waits for that one gets the newer one. */
     }
-    if (!saving->links.is_whole(saving->links.context)) {
+    /* A former primary without a WAL does not count as synced, but still has all of its data. */
+    const bool has_own_data = job == SAVING_RESCUE && saving->log == nullptr &&
+                              !node_has_flag(&saving->server->node, NODE_IS_INCOMPLETE);
+    if (!has_own_data && !saving->links.is_whole(saving->links.context)) {
         buffer_append_string(
             report, "the data set is incomplete because a sync from the primary is in progress");
         outcome->was_interrupted = true;
@@ -811,9 +814,7 @@ struct saving *saving_new(const struct saving_plan *plan) {
     saving_disk_begin(saving);
     saving_backup_load(saving);
     saving_clock_load(saving);
-    if (plan->server->node.cluster != NULL) {
-        saving_rescue_list(saving);
-    }
+    saving_rescue_list(saving);
     saving->undo.began_ms = plan->server->started_ms;
     saving_undo_follow(saving);
     saving_undo_recall(saving);

@@ -11,7 +11,8 @@
  * fails, and is tried again. It is let go only if all of it is to be removed, and others have it.
  *
  * A replica that came from another shard does not save its log while the primary there has it. Nor
- * does a node whose shard has given all slots away, or a single server without data.
+ * does a node whose shard has given all slots away, or a single server whose data is in a rescue
+ * snapshot or that has none.
  *
  * A crash in between is one of two things at the next start: a base with its log, shorter or not,
  * or a log without its base, which is put away, and all is copied again.
@@ -33,6 +34,7 @@
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/log_place.h"
 #include "node/snapshot/replication.h"
+#include "node/snapshot/saving_rescue.h"
 #include "node/snapshot/sync_marker.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/state/cluster.h"
@@ -391,7 +393,11 @@ static bool save_what_is_lost(struct saving *saving, const struct lineage *own,
     if (primary_has_all(saving, own, change)) {
         return true;
     }
-    if (has_nothing_to_lose(saving, own, change)) {
+    const struct lineage_part end = {.history = lineage_current(own), .position = saving->end};
+    const bool is_rescued = saving->server->node.cluster == nullptr &&
+                            is_unrelated(saving, own, change->plan) &&
+                            saving_rescue_covers(saving, &end);
+    if (is_rescued || has_nothing_to_lose(saving, own, change)) {
         slot_set_fill(&change->touched);
         return true;
     }

@@ -24,10 +24,21 @@
 
 /* ---- the request ---- */
 
+static bool is_latest(const struct rescue *rescue, const struct lineage_part *end) {
+    return rescue->end.position == end->position &&
+           history_equal(&rescue->end.history, &end->history);
+}
+
 /* Whether a rescue of the WAL that ends at END has begun, and has not succeeded. */
 static bool is_pending(const struct rescue *rescue, const struct lineage_part *end) {
-    return (rescue->is_running || rescue->has_failed) && rescue->end.position == end->position &&
-           history_equal(&rescue->end.history, &end->history);
+    return (rescue->is_running || rescue->has_failed) && is_latest(rescue, end);
+}
+
+bool saving_rescue_covers(struct saving *saving, const struct lineage_part *end) {
+    mutex_lock(&saving->mutex);
+    const bool result = saving->rescue.state.is_saved && is_latest(&saving->rescue.state, end);
+    mutex_unlock(&saving->mutex);
+    return result;
 }
 
 bool saving_rescue_is_pending(struct saving *saving, const struct lineage_part *end) {
@@ -38,6 +49,41 @@ bool saving_rescue_is_pending(struct saving *saving, const struct lineage_part *
     const bool result = is_pending(&saving->rescue.state, end);
     mutex_unlock(&saving->mutex);
     return result;
+}
+
+/* Requests the job if the step needs it, and reports why the replica must wait. */
+static bool follow_step(struct saving *saving, enum rescue_step step, struct buffer *report) {
+    ASSERT_HELD(&saving->mutex);
+    struct rescue *state = &saving->rescue.state;
+    /* A full queue can drop the request, so it is repeated until the job runs. */
+    if (state->is_running && saving->step.running != SAVING_RESCUE) {
+        saving_step_ask(&saving->step, SAVING_RESCUE);
+        pthread_cond_broadcast(&saving->changed);
+    }
+    state->has_failed &= step != RESCUE_DONE;
+    if (step != RESCUE_DONE) {
+        buffer_format(report, "the primary may lack data that this node has. %s",
+                      state->has_failed
+                          ? "The node cannot save a rescue snapshot and keeps its data. "
+                            "Free disk space or repair the disk"
+                          : "The node saves a rescue snapshot first");
+    }
+    return step == RESCUE_DONE;
+}
+
+bool saving_rescue_permits_sync(struct saving *saving, const struct lineage_part *discarded,
+                                struct buffer *report) {
+    const bool is_persistent = atomic_load(&node_state(&saving->server->node)->log_gates) ||
+                               atomic_load(&saving->files.has_save_rules);
+    struct rescue *state = &saving->rescue.state;
+    mutex_lock(&saving->mutex);
+    enum rescue_step step = state->is_running ? RESCUE_WAIT : RESCUE_DONE;
+    if (discarded != nullptr && is_persistent) {
+        step = rescue_advance(state, discarded, clock_boot_ms());
+    }
+    const bool is_permitted = follow_step(saving, step, report);
+    mutex_unlock(&saving->mutex);
+    return is_permitted;
 }
 
 bool saving_rescue_permits(struct saving *saving, enum rescue_scope scope, struct rescue_loss loss,
@@ -53,34 +99,26 @@ bool saving_rescue_permits(struct saving *saving, enum rescue_scope scope, struc
     const enum rescue_step step = rescue_is_needed(scope, &loss)
                                       ? rescue_advance(&rescue->state, &end, clock_boot_ms())
                                       : RESCUE_DONE;
-    /* A full queue can drop the request, so it is repeated until the job runs. */
-    if (rescue->state.is_running && saving->step.running != SAVING_RESCUE) {
-        saving_step_ask(&saving->step, SAVING_RESCUE);
-        pthread_cond_broadcast(&saving->changed);
-    }
-    rescue->state.has_failed &= step != RESCUE_DONE;
-    const bool has_failed = rescue->state.has_failed;
+    const bool is_permitted = follow_step(saving, step, report);
     mutex_unlock(&saving->mutex);
-    if (step != RESCUE_DONE) {
-        buffer_format(report, "the primary may lack data that this node has. %s",
-                      has_failed ? "The node cannot save a rescue snapshot and keeps its data. "
-                                   "Free disk space or repair the disk"
-                                 : "The node saves a rescue snapshot first");
-    }
-    return step == RESCUE_DONE;
+    return is_permitted;
 }
 
 /* ---- the job ---- */
 
-/* Notes whether the node has any key, function or index. The workers must be stopped. */
-static void look_for_data(void *context) {
-    struct saving *saving = context;
-    const struct keyspace *keyspace = saving->server->node.keyspace;
-    saving->rescue.has_data =
+bool saving_rescue_has_data(const struct node *node) {
+    const struct keyspace *keyspace = node->keyspace;
+    bool has_data =
         keyspace_store(keyspace, 0)->libraries.count > 0 || keyspace_catalog(keyspace)->count > 0;
     for (uint32_t i = 0; i < keyspace->database_count; i++) {
-        saving->rescue.has_data |= keyspace_keys(keyspace, i) > 0;
+        has_data |= keyspace_keys(keyspace, i) > 0;
     }
+    return has_data;
+}
+
+static void look_for_data(void *context) {
+    struct saving *saving = context;
+    saving->rescue.has_data = saving_rescue_has_data(&saving->server->node);
 }
 
 bool saving_rescue_prepare(struct saving *saving) {
@@ -125,10 +163,16 @@ static uint32_t layout_of(const struct map *map) {
 void saving_rescue_set_name(struct saving *saving) {
     const struct node *node = &saving->server->node;
     ASSERT(node_is_stopped(node));
-    const struct map *map = node->cluster->map;
-    const uint16_t shard = map->nodes[node->cluster->myself].shard;
     char id[2 * NAME_ID_BYTES + 1] = "";
     hex_write(id, saving->begin_history.id, NAME_ID_BYTES);
+    if (node->cluster == nullptr) {
+        (void)snprintf(saving->name, sizeof(saving->name),
+                       "%s" PREFIX "%020llu-%020llu-%s" SAVING_FILE_SUFFIX, saving->home.prefix,
+                       (unsigned long long)clock_wall_ms(), (unsigned long long)saving->begin, id);
+        return;
+    }
+    const struct map *map = node->cluster->map;
+    const uint16_t shard = map->nodes[node->cluster->myself].shard;
     const size_t length = (size_t)snprintf(
         saving->name, sizeof(saving->name), "%s" PREFIX "%020llu-%020llu-%s", saving->home.prefix,
         (unsigned long long)saving->begin_history.epoch, (unsigned long long)saving->begin, id);
@@ -145,6 +189,16 @@ void saving_rescue_set_name(struct saving *saving) {
 
 void saving_rescue_announce(struct saving *saving) {
     saving_rescue_list(saving);
+    if (saving->server->node.cluster == nullptr) {
+        log_warning("The primary's data is unrelated to this replica's: the primary may have "
+                    "restarted empty, or REPLICAOF named another server. Before the full sync, "
+                    "this replica saved its %llu keys in the rescue snapshot %s/%s",
+                    (unsigned long long)saving->keys_total, saving->dir, saving->name);
+        log_warning("To restore the keys, run `tarn-snapshot export SNAPSHOT rescue.rdb`, and then "
+                    "`tarn-cluster restore rescue.rdb --node HOST:PORT` for the primary that "
+                    "should have them. Delete the snapshot when you no longer need it.");
+        return;
+    }
     log_warning("The home site may have lost data. This node saved its copy (%llu "
                 "keys) in %s/%s before following the primary. Run `tarn-cluster check` for "
                 "the commands that restore all rescue snapshots in the right order.",
@@ -292,7 +346,8 @@ void saving_rescue_append_info(struct saving *saving, struct buffer *info) {
         return;
     }
     const struct saving_rescue *rescue = &saving->rescue;
-    const bool is_replica = node_state(&saving->server->node)->is_replica;
+    const struct node_state *state = node_state(&saving->server->node);
+    const bool is_replica = state->is_replica || state->follows_redis;
     mutex_lock(&saving->mutex);
     info_bool(info, "tarn_rescue_in_progress", rescue->state.is_running);
     info_bool(info, "tarn_rescue_failing", rescue->state.has_failed && is_replica);

@@ -36,8 +36,10 @@ static void begin_image(void *context) {
     }
     saving->begin_history = oplog_origin(saving->log).history;
     atomic_store(&saving->spool.needed_from, SAVING_SPOOL_UNDECIDED);
-    saving->begin =
-        node_state(node)->is_replica ? applying_drain(node) : oplog_end_position(saving->log);
+    const bool has_own_log =
+        saving->job == SAVING_RESCUE && saving->log_kind == SAVING_LOG_OF_SNAPSHOT;
+    saving->begin = node_state(node)->is_replica && !has_own_log ? applying_drain(node)
+                                                                 : oplog_end_position(saving->log);
     saving_spool_begin(saving);
     const char *dir = saving_options(saving)->dir;
     saving_file_name(saving_options(saving)->dbfilename, saving->name);

@@ -221,7 +221,9 @@ static struct saving_action job_next(struct saving_step *step, const struct savi
     if (action.kind == SAVING_BEGIN_LOG) {
         action.log = SAVING_LOG_OF_SNAPSHOT;
     } else if (action.kind == SAVING_END_LOG) {
-        action.log = log_for_replicas(step, facts);
+        /* A replica that had no log before a rescue gets one from the sync that follows. */
+        const bool awaits_sync = step->running == SAVING_RESCUE && facts->is_replica;
+        action.log = awaits_sync ? SAVING_LOG_NONE : log_for_replicas(step, facts);
     } else if (action.kind == SAVING_TELL) {
         action.has_saved = job_end(step, facts->now_ms);
     }

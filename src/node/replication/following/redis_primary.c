@@ -11,6 +11,7 @@
 #include "node/scripts/imported_scripts.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
+#include "node/snapshot/saving_rescue.h"
 #include "node/snapshot/sync_marker.h"
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/replay_fetch.h"
@@ -38,6 +39,12 @@ struct redis_primary {
     uint64_t failed_commands; /* told to the log so far */
     unsigned left_out;        /* the same: enum left_out */
     enum dialect dialect;     /* of the server that wrote the last RDB file */
+
+    /* The rescue snapshot before a full sync. */
+    char followed_id[REDIS_ID_BYTES + 1]; /* of the stream that the data is from; empty: unknown */
+    bool awaits_rescue;                   /* the RDB file is complete, and its load has not begun */
+    bool has_data;
+    uint64_t own_keys;
 
     /* Unsupported data, since the last full sync began. */
     bool skips_unsupported; /* on this link */
@@ -173,6 +180,7 @@ static void enter(void *context) {
     }
     slot_set_clear(&redis->replica->slots->missing);
     redis->replica->redis_stand.id[0] = '\0';
+    redis->followed_id[0] = '\0';
     replica_copy_begin(&redis->replica->copy, !node_has_flag(redis->node, NODE_IS_INCOMPLETE));
     set_follows_redis(redis, true);
 }
@@ -186,6 +194,7 @@ static void leave(void *context) {
         return;
     }
     set_follows_redis(redis, false);
+    redis->replica->began_with_data = saving_rescue_has_data(node);
     replica_note_missing(redis->replica);
     applying_begin(state->applying, state->log == NULL ? 0 : oplog_end_position(state->log));
 }
@@ -335,8 +344,7 @@ static bool mark_incomplete(struct redis_primary *redis, struct buffer *report) 
 
 /* Begins to load the RDB file. During an import the keys are ordinary writes of a primary, so
  * replicas and snapshots continue. */
-static bool target_file_end(void *context, struct buffer *report) {
-    struct redis_primary *redis = context;
+static bool load_begin(struct redis_primary *redis, struct buffer *report) {
     if (!redis->replica->is_import && !mark_incomplete(redis, report)) {
         return false;
     }
@@ -358,6 +366,63 @@ static bool target_file_end(void *context, struct buffer *report) {
     redis->dialect = DIALECT_OLDER_REDIS;
     log_notice("MASTER <-> REPLICA sync: Loading DB in memory");
     return true;
+}
+
+/* Counts what a full sync would discard. */
+static void count_data(void *context) {
+    struct redis_primary *redis = context;
+    const struct keyspace *keyspace = redis->node->keyspace;
+    if (!visit_begin(redis)) {
+        return;
+    }
+    redis->own_keys = 0;
+    for (uint32_t i = 0; i < keyspace->database_count; i++) {
+        redis->own_keys += keyspace_keys(keyspace, i);
+    }
+    redis->has_data = saving_rescue_has_data(redis->node);
+}
+
+/* Whether the RDB file is from another history than the node's data. A restarted replica does not
+ * know its former replication ID, so it assumes that only if the file has under half its keys. */
+static bool is_file_unrelated(const struct redis_primary *redis) {
+    const struct replica *replica = redis->replica;
+    if (redis->followed_id[0] != '\0' || replica->generation != replica->startup_generation) {
+        return strcmp(redis->followed_id, redis_follower_sync_id(redis->follower)) != 0;
+    }
+    struct redis_follower_figures figures;
+    redis_follower_figures_read(redis->follower, &figures);
+    return 2 * figures.keys < redis->own_keys;
+}
+
+/* Returns whether the load may begin. Otherwise, a rescue snapshot is being saved or retried. */
+static bool rescue_data(struct redis_primary *redis) {
+    struct saving *saving = atomic_load(&redis->replicator->server->saving);
+    const struct lineage_part own = replica_data_stamp(redis->replica);
+    const bool is_loss = redis->has_data && !node_has_flag(redis->node, NODE_IS_INCOMPLETE) &&
+                         is_file_unrelated(redis);
+    struct buffer ignored = BUFFER_EMPTY;
+    const bool may_load =
+        saving == nullptr || saving_rescue_permits_sync(saving, is_loss ? &own : nullptr, &ignored);
+    buffer_free(&ignored);
+    return may_load;
+}
+
+/* Begins the load, unless the data needs a rescue snapshot first. The link then stays open, so that
+ * the primary need not send the file again. */
+static bool target_file_end(void *context, struct buffer *report) {
+    struct redis_primary *redis = context;
+    if (redis->node->cluster != nullptr) {
+        return load_begin(redis, report);
+    }
+    if (!visit(redis, count_data, report)) {
+        buffer_append_string(report, "switching to a different primary");
+        return false;
+    }
+    redis->awaits_rescue = !rescue_data(redis);
+    if (redis->awaits_rescue) {
+        log_notice("MASTER <-> REPLICA sync: waiting for a rescue snapshot of the current data");
+    }
+    return redis->awaits_rescue || load_begin(redis, report);
 }
 
 /* What the node held goes. */
@@ -647,6 +712,7 @@ bool redis_primary_begin(struct redis_primary *redis) {
 void redis_primary_end(struct redis_primary *redis) {
     redis_follower_free(redis->follower);
     redis->follower = NULL;
+    redis->awaits_rescue = false;
     log_skipped(redis);
     file_close(redis);
     buffer_clear(&redis->reason);
@@ -673,11 +739,22 @@ bool redis_primary_receive(struct redis_primary *redis, struct span bytes) {
 bool redis_primary_step(struct redis_primary *redis, bool *has_more) {
     struct replica *replica = redis->replica;
     const struct node *node = redis->node;
+    if (redis->awaits_rescue && rescue_data(redis)) {
+        redis->awaits_rescue = false;
+        if (!load_begin(redis, &redis->reason)) {
+            buffer_append_byte(&redis->reason, '\0');
+            return false;
+        }
+    }
     *has_more = redis_follower_stage(redis->follower) == REDIS_FOLLOWER_LOAD &&
+                !redis->awaits_rescue &&
                 (node_state(node)->log == NULL || !oplog_is_full(node_state(node)->log)) &&
                 !intake_disk_is_behind(node);
     if (*has_more && !load_step(redis)) {
         return false;
+    }
+    if (replica->redis_stand.id[0] != '\0') {
+        memcpy(redis->followed_id, replica->redis_stand.id, sizeof(redis->followed_id));
     }
     struct redis_follower_figures figures;
     redis_follower_figures_read(redis->follower, &figures);

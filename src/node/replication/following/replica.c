@@ -9,6 +9,7 @@
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
+#include "node/snapshot/saving_rescue.h"
 #include "node/snapshot/write_pause.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/running/blocking.h"
@@ -200,6 +201,7 @@ static void begin(struct replica *replica) {
     prepare_link(replica);
     node_state_writable(node)->is_replica = true;
     node_state_writable(node)->demotions++;
+    replica->began_with_data = saving_rescue_has_data(node);
     quorum_set_primary(&node->quorum, false);
     node_state_writable(node)->follows_redis = false;
     replication_set_role(server->replication, REPLICATION_REPLICA);
@@ -271,6 +273,13 @@ static bool is_primary(const struct replica *replica) {
 void replica_follow(struct replica *replica, const char *host, uint16_t port) {
     replica_follow_node(replica, host, (struct replica_ports){.plain = port, .tls = port},
                         &RAFT_ID_NONE);
+}
+
+void replica_follow_at_startup(struct replica *replica, const char *host, uint16_t port) {
+    replica_follow(replica, host, port);
+    replica_lock_for_change(replica);
+    replica->startup_generation = replica->generation;
+    mutex_unlock(&replica->mutex);
 }
 
 void replica_follow_node(struct replica *replica, const char *host, struct replica_ports ports,
@@ -527,6 +536,12 @@ bool replica_is_whole(struct replica *replica) {
     bool answer = applying == NULL || is_whole(replica, applying_reap(applying));
     mutex_unlock(&replica->mutex);
     return answer;
+}
+
+struct lineage_part replica_data_stamp(const struct replica *replica) {
+    ASSERT_HELD(&replica->mutex);
+    return (struct lineage_part){.history.epoch = replica->generation,
+                                 .position = replica->full_syncs};
 }
 
 static bool stands_still(const struct replica *replica) {

@@ -104,6 +104,7 @@ struct replica {
 
     enum replica_state state;
     uint64_t generation;           /* of whom to follow: a link of an older one ends */
+    uint64_t startup_generation;   /* the one that `replicaof` began at startup; 0: none */
     uint64_t link_generation;      /* of the link that there is, or was last */
     char host[REPLICA_HOST_BYTES]; /* empty: nobody is followed */
     struct replica_ports ports;
@@ -113,6 +114,7 @@ struct replica {
     struct raft_id primary;            /* its name in the cluster; none: it is in none */
     bool promotes;                     /* as soon as the log has been changed */
     bool has_others;                   /* who may have the log of the node that is promoted */
+    bool began_with_data; /* when the node stopped being a primary, or a replica of Redis */
     enum replica_hand_over hand_over;
     atomic_bool is_untouched; /* a load from Redis has begun, but has changed no data yet */
 
@@ -203,6 +205,11 @@ int64_t replica_offset(struct replica *replica);
  * unchanged: Sentinel then uses it to choose a successor, and a promotion applies the whole WAL.
  * The caller holds the mutex. */
 int64_t replica_visible_offset(const struct replica *replica, int64_t received);
+/* Identifies the data for a rescue snapshot where no WAL offset does. The value changes with each
+ * REPLICAOF and each full sync. The caller holds the mutex. */
+struct lineage_part replica_data_stamp(const struct replica *replica);
+/* Like replica_follow(), for the primary that the configuration names at startup. */
+void replica_follow_at_startup(struct replica *replica, const char *host, uint16_t port);
 /* Records that the link to the primary is up. The caller holds the mutex. */
 void replica_mark_connected(struct replica *replica, int64_t now_ms);
 

@@ -25,12 +25,33 @@ static void target_log(void *context, struct follower_log *log) {
     }
 }
 
+/* Outside a cluster, only a full sync from an unrelated history needs a rescue snapshot. */
+static bool accept_outside_cluster(struct replica *replica, struct saving *saving,
+                                   bool is_unrelated, struct buffer *report) {
+    const struct node *node = node_of(replica);
+    const struct oplog *log = node_state(node)->log;
+    struct lineage_part own = replica_data_stamp(replica);
+    bool has_data = !node_has_flag(node, NODE_IS_INCOMPLETE);
+    if (log == nullptr) {
+        has_data = has_data && replica->began_with_data;
+    } else {
+        own.history = replication_history(replica->server->replication);
+        own.position = oplog_end_position(log);
+        has_data = has_data && own.position > 0 && (replica_signs(replica) & REPLICA_WHOLE) != 0;
+    }
+    return saving_rescue_permits_sync(saving, is_unrelated && has_data ? &own : nullptr, report);
+}
+
 /* Rejects the plan while a rescue snapshot is missing. An unfinished sync cannot be saved. */
 static bool target_accept(void *context, const struct message_plan *plan, uint64_t common,
                           struct buffer *report) {
     struct replica *replica = context;
     struct saving *saving = atomic_load(&replica->server->saving);
     struct oplog *log = node_state(node_of(context))->log;
+    if (saving != nullptr && node_of(context)->cluster == nullptr) {
+        return accept_outside_cluster(replica, saving, plan->mode == PLAN_RESET && common == 0,
+                                      report);
+    }
     if (saving == NULL || log == NULL || (replica_signs(replica) & REPLICA_WHOLE) == 0) {
         return true;
     }

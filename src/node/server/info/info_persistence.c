@@ -197,8 +197,8 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
     saving_erasure_append_info(saving, info);
     if (server->seat != NULL) {
         info_signed(info, "tarn_disk_free_bytes", cluster_role_free_disk_bytes(server->seat));
-        saving_rescue_append_info(atomic_load(&server->saving), info);
     }
+    saving_rescue_append_info(atomic_load(&server->saving), info);
     append_undo(info, server, &status.undo);
     append_undo_offset(info, status.has_log ? node_state(&server->node)->log : NULL);
     info_unsigned(info, "tarn_cut_early_buckets", status.early_buckets);

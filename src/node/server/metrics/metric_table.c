@@ -793,14 +793,12 @@ const struct metric metric_table[] = {
      .field = "tarn_site_link_sent_bytes", PANEL("Traffic to the other site", "Bps")},
     {GAUGE("tarn_rescue_snapshots", "Rescue snapshots in the data directory."),
      .field = "tarn_rescue_snapshots",
-     .alert =
-         {"TarnRescueSnapshot", "tarn_rescue_snapshots > 0", "0m", WARNING,
-          "A standby node saved data that the home site may have lost. Run tarn-cluster check."}},
+     .alert = {"TarnRescueSnapshot", "tarn_rescue_snapshots > 0", "0m", WARNING,
+               "A replica saved data that its primary may have lost. Run tarn-cluster check."}},
     {GAUGE("tarn_rescue_failing", "1 if a rescue snapshot cannot be saved."),
      .field = "tarn_rescue_failing",
-     .alert =
-         {"TarnRescueFailing", "tarn_rescue_failing == 1", "0m", CRITICAL,
-          "A standby node cannot save data that the home site may have lost. Free disk space."}},
+     .alert = {"TarnRescueFailing", "tarn_rescue_failing == 1", "0m", CRITICAL,
+               "A replica cannot save data that its primary may have lost. Free disk space."}},
     {GAUGE("tarn_site_switching", "1 during a switchover."), .field = "tarn_site_switching"},
     {GAUGE("tarn_site_generation", "Number of site promotions that this node knows of."),
      .field = "tarn_site_generation"},
