@@ -6,6 +6,8 @@
 #include "tests/integration/proxy.h"
 #include "tests/integration/threads.h"
 
+#include <sysexits.h>
+
 /* Workers and logs of primary and replica. */
 static const struct pairing {
     const char *primary;
@@ -577,6 +579,34 @@ START_TEST(a_replica_that_crashed_during_its_sync_is_not_promoted_empty) {
 }
 END_TEST
 
+START_TEST(a_server_that_stopped_during_its_sync_says_so_and_starts_without_the_marker) {
+    struct server primary = start(server_worker_options[_i]);
+    struct server second = start(server_worker_options[1 - _i]);
+    redisContext *client = server_connect(&primary);
+    redisContext *replica = server_connect(&second);
+    EXPECT(client, "+OK", "DEBUG POPULATE 10000 key 300");
+    sync_in_part(replica, &primary);
+    eventually_part(client_ask(replica, "DBSIZE").bytes, "-LOADING");
+    redisFree(replica);
+    server_kill(&second);
+    char text[128];
+    snprintf(text, sizeof(text), "%d", second.port);
+    for (int starts = 0; starts < 2; starts++) {
+        const struct process_end end = process_run("--port", text, "--dir", second.folder, nullptr);
+        process_expect(&end, EX_DATAERR, "stopped during a full sync");
+    }
+    snprintf(text, sizeof(text), "%s/sync-in-progress", second.folder);
+    ck_assert_int_eq(unlink(text), 0);
+    server_launch_in_place(&second, debug, nullptr);
+    replica = server_connect_soon(&second);
+    expect_soon(replica, ":0", "DBSIZE");
+    redisFree(replica);
+    redisFree(client);
+    server_stop(&second);
+    server_stop(&primary);
+}
+END_TEST
+
 /* Its log began anew with the copy, and no snapshot holds what is before it: one is taken, whatever
  * the node has become. */
 START_TEST(a_replica_that_is_promoted_before_its_copy_is_on_disk_brings_it_there) {
@@ -950,6 +980,7 @@ int main(void) {
         a_replica_whose_first_sync_broke_off_can_be_given_another_primary,
         a_replica_refuses_a_promotion_until_its_sync_has_finished,
         a_replica_that_crashed_during_its_sync_is_not_promoted_empty,
+        a_server_that_stopped_during_its_sync_says_so_and_starts_without_the_marker,
         a_replica_that_is_promoted_before_its_copy_is_on_disk_brings_it_there,
         a_replica_in_the_middle_of_a_sync_counts_for_nothing_and_loses_nothing,
         who_follows_a_replica_that_was_promoted_in_the_middle_of_a_sync_copies_all,

@@ -170,13 +170,9 @@ static void lineage_recovered(struct persistence *persistence,
 
 /* A replica gets from its primary what it cannot read: a log without the snapshot that it goes on
  * from is that of a sync that did not come to its end. The snapshot stands for itself. */
-static int begin_without_log(struct persistence *persistence, const struct buffer *found) {
+static int begin_without_log(struct persistence *persistence) {
     struct buffer report = BUFFER_EMPTY;
     persistence->is_partial = true;
-    log_warning("The append-only log cannot be loaded. Moving it to %s and resyncing from the "
-                "primary: %.*s",
-                disk_name(&persistence->folder, SAVING_LOG_OLD).text, (int)found->length,
-                found->bytes);
     disk_close(persistence->log_folder);
     int error = log_folder_put_away(&persistence->folder, false, &report) ? 0 : -EIO;
     error = error != 0 ? error
@@ -211,6 +207,17 @@ static struct start_found found_of(const struct server *server) {
     };
 }
 
+/* Whether the WAL was begun by a sync whose snapshot was never saved. */
+static bool is_log_of_unfinished_sync(const struct server *server) {
+    const struct persistence *persistence = server->persistence;
+    struct segments segments = SEGMENTS_EMPTY;
+    const bool lacks_snapshot = segments_read(&segments, persistence->log_folder) == 0 &&
+                                segments.count > 0 &&
+                                segments.found[0].name.first > persistence->end;
+    segments_free(&segments);
+    return lacks_snapshot && !file_is_absent(server_file_name(server, SYNC_MARKER_NAME).text);
+}
+
 /* Reads the whole log and cuts a torn tail, before anything is loaded. */
 static int check_log(const struct server *server, struct persistence *persistence) {
     struct oplog_recovery_plan plan = {
@@ -227,8 +234,21 @@ static int check_log(const struct server *server, struct persistence *persistenc
     int code = 0;
     if (status == OPLOG_STOPPED) {
         code = EX_TEMPFAIL;
+    } else if (status == OPLOG_DAMAGED && !found.is_clustered &&
+               is_log_of_unfinished_sync(server)) {
+        /* check_sync_marker() stops a primary. Deleting the marker must then be enough. */
+        log_warning("The keys of the last sync were never saved, so its append-only log cannot be "
+                    "loaded. Moving that log to %s. %s",
+                    server_file_name(server, SAVING_LOG_OLD).text,
+                    persistence->snapshot == nullptr ? "No snapshot is left."
+                                                     : "Only an earlier snapshot is left.");
+        code = begin_without_log(persistence);
     } else if (status == OPLOG_DAMAGED && start_may_lack_log(&found)) {
-        code = begin_without_log(persistence, &recovery.report);
+        log_warning("The append-only log cannot be loaded. Moving it to %s and resyncing from the "
+                    "primary: %.*s",
+                    server_file_name(server, SAVING_LOG_OLD).text, (int)recovery.report.length,
+                    recovery.report.bytes);
+        code = begin_without_log(persistence);
     } else if (status != OPLOG_DONE) {
         code =
             complain("Cannot load the append-only log", &recovery.report, status == OPLOG_FAILED);
@@ -686,6 +706,9 @@ static void begin_role(void *context) {
     }
     number_parse(span_of_string(replicaof->items[1]), &port);
     replica_follow_at_startup(server->replica, replicaof->items[0], (uint16_t)port);
+    if (has_marker) {
+        replica_resume_sync(server->replica); /* Only a snapshot removes the marker. */
+    }
 }
 
 /* Under a stop: whoever is asked may have looked at the loading until now. */

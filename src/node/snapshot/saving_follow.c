@@ -426,6 +426,23 @@ static void take_lineage(struct saving *saving, const struct lineage *own,
     }
 }
 
+/* Cuts the WAL of a server outside a cluster. The sync marker exists from before the WAL is removed
+ * until the next snapshot. Returns 0 or a negative errno. */
+static int cut_with_marker(struct saving *saving, const struct log_cut_plan *plan,
+                           struct log_cut *cut) {
+    const bool is_full_sync = plan->primary->mode == PLAN_RESET;
+    int error = is_full_sync ? saving_create_sync_marker(saving) : 0;
+    error = error != 0 ? error : log_cut(plan, cut);
+    cut->needs_base |= is_full_sync || atomic_load(&saving->has_sync_marker);
+    if (error == 0 && cut->needs_base && !is_full_sync) {
+        error = saving_create_sync_marker(saving);
+    }
+    if (cut->needs_base) {
+        saving_note_sync_marker(saving);
+    }
+    return error;
+}
+
 /* Truncates or removes the closed log, and rewinds a remote node. Near the primary, copying the
  * touched slots is quicker than a replay. Returns 0 or a negative errno. */
 static int truncate_log(struct saving *saving, struct saving_change *change, bool leaves_log,
@@ -440,7 +457,11 @@ static int truncate_log(struct saving *saving, struct saving_change *change, boo
     const bool uses_marker = change->has_sites && !plan.is_memory;
     struct log_cut cut = {.needs_base = false};
     int error = uses_marker && !has_base ? sync_marker_create(&saving->home) : 0;
-    error = error != 0 ? error : log_cut(&plan, &cut);
+    if (error == 0) {
+        error = saving->server->node.cluster == nullptr && !plan.is_memory
+                    ? cut_with_marker(saving, &plan, &cut)
+                    : log_cut(&plan, &cut);
+    }
     change->needs_base = cut.needs_base;
     *base_end = cut.base_end;
     if (error != 0 || cut.needs_base || !uses_marker) {

@@ -2,9 +2,10 @@
  * until a snapshot of the new data is durable. Startup then knows that the data is incomplete, even
  * if the remaining files look like those of a new node.
  *
- * Clusters with two sites write it, because a promotion trusts a restarted node's own word. A
- * replica of Redis also writes it, because its WAL could end in the middle of the RDB file's keys.
- * The file is empty until all these keys are loaded. It then has the WAL offset at which they end:
+ * Clusters with two sites write it, because a promotion trusts a restarted node's own word.
+ * Replicas outside a cluster write it, because they can be restarted as primaries. The WAL of a
+ * replica of Redis could end in the middle of the RDB file's keys. The file is empty until all
+ * these keys are loaded. It then has the WAL offset at which they end:
  *
  *   TARN loaded 123456
  *
