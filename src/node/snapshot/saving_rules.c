@@ -92,8 +92,10 @@ static bool growth_asks(const struct saving_step *step, const struct server_opti
     if (is_resting(step, figures)) {
         return false;
     }
+    /* A replica of Tarn has the marker before its data counts as incomplete. It requests the
+     * snapshot itself after the sync. */
     if (figures->disk_asks || figures->lacks_files ||
-        (figures->has_sync_marker && figures->has_log_on)) {
+        (figures->has_sync_marker && figures->has_log_on && !figures->is_replica)) {
         return true;
     }
     if (options->auto_aof_rewrite_percentage == 0) {

@@ -247,6 +247,9 @@ START_TEST(a_sync_marker_asks_for_a_snapshot_of_complete_data_if_the_wal_is_on) 
     ck_assert_int_eq(asked(&bench, 0), SAVING_JOBS);
     bench.figures.is_incomplete = false;
     ck_assert_int_eq(asked(&bench, 0), SAVING_REWRITE);
+    bench.figures.is_replica = true; /* A replica of Tarn requests the snapshot itself. */
+    ck_assert_int_eq(asked(&bench, 0), SAVING_JOBS);
+    bench.figures.is_replica = false;
     bench.options.appendonly = false;
     bench.figures.has_log_on = false;
     ck_assert_int_eq(asked(&bench, 0), SAVING_JOBS);
