@@ -17,7 +17,6 @@
  * A crash in between is one of two things at the next start: a base with its log, shorter or not,
  * or a log without its base, which is put away, and all is copied again.
  */
-#include "core/store/index_catalog.h"
 #include "node/snapshot/saving_change.h"
 #include "node/snapshot/saving_parts.h"
 
@@ -216,16 +215,8 @@ struct detaching {
 
 /* Whether the node has no data that only its log could bring back. Under a stop. */
 static bool is_empty(const struct node *node) {
-    if (node->cluster != NULL) {
-        return atomic_load(&node->cluster->is_drained);
-    }
-    for (uint32_t i = 0; i < node->keyspace->database_count; i++) {
-        if (keyspace_keys(node->keyspace, i) > 0) {
-            return false;
-        }
-    }
-    return keyspace_store(node->keyspace, 0)->libraries.count == 0 &&
-           keyspace_catalog(node->keyspace)->count == 0;
+    return node->cluster != nullptr ? atomic_load(&node->cluster->is_drained)
+                                    : !saving_rescue_has_data(node);
 }
 
 /* Checks what the node leaves behind. A former primary that was started again has another epoch,
