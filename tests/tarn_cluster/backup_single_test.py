@@ -104,6 +104,16 @@ class SingleServers(Tools):
                 self.restore_rescued()
                 self.assertEqual(node.data(), DATA)
 
+    def test_repeated_losses_keep_at_most_64_copies(self) -> None:
+        other, node = self.use(), self.use()
+        earlier = [Path(node.server.directory, f"rescue-{time:020}-{1:020}-00000000.snapshot") for time in range(64)]
+        for path in earlier:
+            path.write_bytes(b"TARNSNAP")
+        node.ask_in_turn([("SET", "key", 1), ("REPLICAOF", *other.address)])
+        self.await_sync(node, 0)
+        self.assertEqual(node.info("tarn_rescue_snapshots"), "64")
+        self.assertEqual([path for path in earlier if not path.exists()], [earlier[1]])
+
     def test_data_goes_from_redis_to_tarn_to_redis_to_a_cluster(self) -> None:
         self.use(program=REDIS_SERVER).ask_in_turn([
             *(("SET", *pair) for pair in DATA.items()), ("FUNCTION", "LOAD", LIBRARY), ("SELECT", 9),

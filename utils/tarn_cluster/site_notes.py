@@ -96,6 +96,8 @@ def _single_restore_steps(cluster: Cluster) -> Iterator[str]:
     yield ("Note: a full sync replaced the data of a replica, because its primary restarted empty or REPLICAOF named an "
            "unrelated server. The replica first saved a rescue snapshot. To restore the missing keys, keep this order (newest "
            "data first), because existing keys are not replaced:")
+    yield ("restore only if keys are missing, because deleted keys return, too. A Redis primary that fails over, or restarts "
+           "with its data, also causes a rescue snapshot")
     yield "if REPLICAOF was a mistake, first correct it, and name the server that should have the keys with --node"
     for name, node in sorted(files, key=lambda file: file[0].rpartition("rescue-")[2], reverse=True):
         path, rdb = shlex.quote(os.path.join(node.info["tarn_rescue_dir"], name)), name + ".rdb"
@@ -114,7 +116,7 @@ def rescue_notes(cluster: Cluster) -> Iterator[str]:
         if node.number("tarn_rescue_in_progress"):
             yield f"Note: {source} may have lost data, so {node.address} is saving a rescue snapshot. Keep it running"
         if deleted := node.number("tarn_rescue_snapshots") and node.number("tarn_rescue_deleted"):
-            yield (f"Note: {node.address} deleted {count_text(deleted, 'rescue snapshot')} to free disk space, and kept "
+            yield (f"Note: {node.address} deleted {count_text(deleted, 'rescue snapshot')} to limit their size and number, and kept "
                    "the oldest and the largest. See its server log")
     if cluster.is_single:
         yield from filter(None, ["\n    ".join(_single_restore_steps(cluster))])

@@ -21,6 +21,8 @@
 #define NAME_ID_BYTES 4
 /* Pruning spares the oldest file, and the largest of the others. */
 #define FILES_KEPT_MIN 2
+/* The limit includes the new file. INFO lists every name, so small files need a limit, too. */
+constexpr uint32_t FILES_MAX = 64;
 
 /* ---- the request ---- */
 
@@ -190,11 +192,11 @@ void saving_rescue_set_name(struct saving *saving) {
 void saving_rescue_announce(struct saving *saving) {
     saving_rescue_list(saving);
     if (saving->server->node.cluster == nullptr) {
-        log_warning("The primary's data is unrelated to this replica's: the primary may have "
+        log_warning("The primary's data seems unrelated to this replica's: the primary may have "
                     "restarted empty, or REPLICAOF named another server. Before the full sync, "
                     "this replica saved its %llu keys in the rescue snapshot %s/%s",
                     (unsigned long long)saving->keys_total, saving->dir, saving->name);
-        log_warning("To restore the keys, run `tarn-snapshot export SNAPSHOT rescue.rdb`, and then "
+        log_warning("If keys are missing, run `tarn-snapshot export SNAPSHOT rescue.rdb`, and then "
                     "`tarn-cluster restore rescue.rdb --node HOST:PORT` for the primary that "
                     "should have them. Delete the snapshot when you no longer need it.");
         return;
@@ -304,12 +306,13 @@ static int compare_files(const void *one, const void *other) {
     return strcmp(a->name, b->name);
 }
 
-/* Deletes the smallest files until the rest fit the limit. */
+/* Deletes the smallest files until the rest fit the limits of size and number. */
 static void delete_smallest(struct saving *saving, struct inventory *inventory,
                             uint64_t bytes_max) {
     uint32_t left = inventory->listing.count;
     qsort(inventory->files, left, sizeof(*inventory->files), compare_files);
-    for (size_t i = 0; left > FILES_KEPT_MIN && inventory->total_bytes > bytes_max; i++) {
+    for (size_t i = 0;
+         left >= FILES_MAX || (left > FILES_KEPT_MIN && inventory->total_bytes > bytes_max); i++) {
         const struct sized_file *file = &inventory->files[i];
         if (strcmp(file->name, inventory->listing.oldest) == 0) {
             continue;
@@ -318,8 +321,9 @@ static void delete_smallest(struct saving *saving, struct inventory *inventory,
         if (own_file_remove(&saving->home, file->name, OWN_FILE_MAGIC) == 0) {
             inventory->total_bytes -= file->size_bytes;
             log_warning(
-                "Deleted the rescue snapshot %s/%s (%llu bytes) to free disk space for a new one. "
-                "The oldest and the largest remain. Restore them, and move them off this disk.",
+                "Deleted the rescue snapshot %s/%s (%llu bytes), because such files are too many "
+                "or take too much disk space. The oldest and the largest remain. Restore them, and "
+                "move them off this disk.",
                 saving->start_dir, file->name, (unsigned long long)file->size_bytes);
             mutex_lock(&saving->mutex);
             saving->rescue.deleted_count++;

@@ -6,8 +6,8 @@
  * unrelated history. The epochs of such histories have no order, so the name has the time instead.
  *
  * A crash loop of the home site must not fill the disk. So before each new snapshot, the smallest
- * files are deleted until the rest take no more space than is free. The oldest file, which precedes
- * the first loss, and the largest of the others always stay.
+ * files are deleted until the rest take no more space than is free, and are fewer than FILES_MAX.
+ * The oldest file, which precedes the first loss, and the largest of the others always stay.
  *
  * Any thread.
  */
