@@ -354,9 +354,13 @@ static void check_missing_node(struct server *nodes, redisContext *tool, const c
     server_pause(&nodes[3]);
     expect_info_part(tool, "stats", "tarn_scope_nodes_missing:1\r");
     EXPECT_PART(tool, "_strlen:calls=1,", "INFO commandstats");
-    server_kill(&nodes[3]);
-    /* Otherwise the failure could be recorded after the restart, in the middle of the checks. */
+    /* A failed node keeps its clients and its pause until its process ends. */
     node_expect_soon(&nodes[0], "slave,fail ", "CLUSTER NODES");
+    EXPECT_PART(tool, "not acknowledged by", "CLIENT KILL NAME nobody");
+    EXPECT_PART(tool, "not acknowledged by", "CLIENT UNPAUSE");
+    server_kill(&nodes[3]);
+    expect_soon(tool, ":0", "CLIENT KILL NAME nobody");
+    EXPECT(tool, "+OK", "CLIENT UNPAUSE");
     node_restart(&nodes[3], options);
     node_ask(&entry, "STRLEN b");
     expect_info_part(tool, "commandstats", "_strlen:calls=2,");

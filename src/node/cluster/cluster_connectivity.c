@@ -4,9 +4,9 @@
 #include "node/forwarding/connectivity.h"
 #include "node/worker/admission/pin_waits.h"
 
-/* Returns how the bus reaches a node. Appends the ID of a suspected node to `suspects`. */
+/* Returns how the bus reaches a node. Appends the ID of an absent node to the lists that apply. */
 static enum bus_contact contact_of(const struct member *member, const struct map_node *node,
-                                   struct buffer *suspects) {
+                                   struct buffer absent[static ABSENCES]) {
     struct raft_id id;
     struct member_peer peer;
     memcpy(id.bytes, node->id, MAP_ID_BYTES);
@@ -14,7 +14,10 @@ static enum bus_contact contact_of(const struct member *member, const struct map
         return CONTACT_LOST;
     }
     if (peer.is_suspected) {
-        buffer_append(suspects, node->id, MAP_ID_BYTES);
+        buffer_append(&absent[ABSENCE_SUSPECTED], node->id, MAP_ID_BYTES);
+    }
+    if (peer.is_dead) {
+        buffer_append(&absent[ABSENCE_DEAD], node->id, MAP_ID_BYTES);
     }
     if (peer.is_relayed || peer.is_linked) {
         return peer.is_relayed ? CONTACT_RELAYED : CONTACT_DIRECT;
@@ -28,12 +31,14 @@ bool cluster_connectivity_step(const struct cluster_connectivity *own, struct cl
     struct member_status status;
     member_status_read(member, &status);
     enum bus_contact contacts[MAP_NODES_MAX];
-    struct buffer suspects = BUFFER_EMPTY;
+    struct buffer absent[ABSENCES] = {};
     for (uint16_t node = 0; node < map->nodes_count; node++) {
-        contacts[node] = contact_of(member, &map->nodes[node], &suspects);
+        contacts[node] = contact_of(member, &map->nodes[node], absent);
     }
-    connectivity_set_suspects(seat->face.connectivity, buffer_span(&suspects));
-    buffer_free(&suspects);
+    connectivity_set_absent(seat->face.connectivity, absent);
+    for (size_t i = 0; i < ABSENCES; i++) {
+        buffer_free(&absent[i]);
+    }
     const uint64_t now_ms = (uint64_t)machine_clock_ms(&seat->face.clock);
     const uint64_t timeout_ms = member_timing_of(own->settings.node_timeout_ms).failed_ms;
     const struct reachability_input input = {

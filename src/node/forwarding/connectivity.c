@@ -83,20 +83,25 @@ struct peer_message *connectivity_take_incoming(struct connectivity *connectivit
     return found;
 }
 
-/* ---- suspected nodes ---- */
+/* ---- absent nodes ---- */
 
-void connectivity_set_suspects(struct connectivity *connectivity, struct span ids) {
+void connectivity_set_absent(struct connectivity *connectivity,
+                             const struct buffer ids[static ABSENCES]) {
     mutex_lock(&connectivity->mutex);
-    buffer_clear(&connectivity->suspects);
-    buffer_append_span(&connectivity->suspects, ids);
+    for (size_t i = 0; i < ABSENCES; i++) {
+        buffer_clear(&connectivity->absent[i]);
+        buffer_append_span(&connectivity->absent[i], buffer_span(&ids[i]));
+    }
     mutex_unlock(&connectivity->mutex);
 }
 
-bool connectivity_suspects(struct connectivity *connectivity, const unsigned char *node) {
+bool connectivity_is_absent(struct connectivity *connectivity, enum absence absence,
+                            const unsigned char *node) {
+    const struct buffer *ids = &connectivity->absent[absence];
     bool is_found = false;
     mutex_lock(&connectivity->mutex);
-    for (size_t at = 0; at < connectivity->suspects.length && !is_found; at += MAP_ID_BYTES) {
-        is_found = memcmp(connectivity->suspects.bytes + at, node, MAP_ID_BYTES) == 0;
+    for (size_t at = 0; at < ids->length && !is_found; at += MAP_ID_BYTES) {
+        is_found = memcmp(ids->bytes + at, node, MAP_ID_BYTES) == 0;
     }
     mutex_unlock(&connectivity->mutex);
     return is_found;
@@ -127,7 +132,9 @@ static void drop_all(struct list *queue) {
 }
 
 void connectivity_free(struct connectivity *connectivity) {
-    buffer_free(&connectivity->suspects);
+    for (size_t i = 0; i < ABSENCES; i++) {
+        buffer_free(&connectivity->absent[i]);
+    }
     drop_all(&connectivity->outgoing);
     drop_all(&connectivity->incoming);
     reachability_free(&connectivity->reachability);

@@ -22,6 +22,13 @@ struct peer_message {
     char body[]; /* begins with an enum reachability_message */
 };
 
+/* What the cluster bus knows about a node that does not answer. Both can apply. */
+enum absence {
+    ABSENCE_SUSPECTED, /* CLUSTER NODES flags it with "fail?" */
+    ABSENCE_DEAD,      /* it refuses connections, so its process has ended */
+    ABSENCES,
+};
+
 struct connectivity {
     atomic_int state; /* enum entry_state */
     atomic_bool is_entry_node;
@@ -36,9 +43,9 @@ struct connectivity {
 
     struct mutex mutex; /* guards the rest */
     struct reachability reachability;
-    struct buffer suspects; /* the IDs of the nodes that CLUSTER NODES flags with "fail?" */
-    struct list outgoing;   /* for the cluster thread */
-    struct list incoming;   /* for the resolver */
+    struct buffer absent[ABSENCES]; /* concatenated node IDs */
+    struct list outgoing;           /* for the cluster thread */
+    struct list incoming;           /* for the resolver */
 };
 
 struct connectivity *connectivity_new(void);
@@ -67,10 +74,12 @@ void connectivity_filter_ports(const struct connectivity *connectivity, struct m
 /* Runs reachability_step(), and publishes its results. Returns true if `hides_ports` has
  * changed. */
 bool connectivity_step(struct connectivity *connectivity, const struct reachability_input *input);
-/* Replaces the list of suspected nodes with a copy of these concatenated IDs. */
-void connectivity_set_suspects(struct connectivity *connectivity, struct span ids);
-/* Whether the node with this ID has stopped answering on the bus. */
-bool connectivity_suspects(struct connectivity *connectivity, const unsigned char *node);
+/* Replaces the lists of absent nodes with copies of these. */
+void connectivity_set_absent(struct connectivity *connectivity,
+                             const struct buffer ids[static ABSENCES]);
+/* Whether the node with this ID is absent in that way. */
+bool connectivity_is_absent(struct connectivity *connectivity, enum absence absence,
+                            const unsigned char *node);
 /* As reachability_observe(). */
 bool connectivity_observe(struct connectivity *connectivity, const unsigned char *primary,
                           enum link_health health, uint64_t now_ms);

@@ -153,7 +153,8 @@ static void omit_if_unresponsive(const struct fanout *fanout, uint16_t node) {
     struct forward_link *link = forward_link_to(worker->forwarding, node);
     link->is_late |= link->state == LINK_UP
                          ? link_is_suspect(link)
-                         : connectivity_suspects(worker->node->cluster->connectivity, link->node);
+                         : connectivity_is_absent(worker->node->cluster->connectivity,
+                                                  ABSENCE_SUSPECTED, link->node);
 }
 
 /* Asks one node for the sections that the reply needs from it. A question only about saves does not

@@ -11,6 +11,7 @@
 #include "base/units.h"
 #include "core/cluster/map/map_sites.h"
 #include "node/forwarding/command_reach.h"
+#include "node/forwarding/connectivity.h"
 #include "node/worker/connection/slow_log.h"
 
 #include <stdlib.h>
@@ -103,12 +104,19 @@ static bool kills_many(const struct fanout *fanout) {
            !command_reach_names_one_client(&command);
 }
 
-/* Whether a change is incomplete without the question's node. A standby node that counts as failed
- * may only be cut off, and then still serves its clients. */
+/* Whether a change is incomplete without the question's node. A node that counts as failed may only
+ * be stalled or cut off, and then keeps its clients and its pause. Between sites, a refused
+ * connection proves nothing, because firewalls are common there. */
 static bool is_required(const struct fanout *fanout, const struct question *question) {
+    const struct queued_command command = fanout_command(fanout);
     const uint16_t node = fanout_node_of(fanout, question);
+    if (node == MAP_NOBODY || !command_reach_controls_clients(&command)) {
+        return is_live(fanout, question);
+    }
     return is_live(fanout, question) ||
-           (node != MAP_NOBODY && map_is_standby(fanout_map(fanout), node) && kills_many(fanout));
+           (map_is_standby(fanout_map(fanout), node) && kills_many(fanout)) ||
+           !connectivity_is_absent(fanout->connection->home->node->cluster->connectivity,
+                                   ABSENCE_DEAD, question->id);
 }
 
 /* Logs each node that CLIENT KILL has not reached. The reply names at most one. */
