@@ -87,6 +87,15 @@ static void commit(const struct scene *scene, const char *reply) {
     EXPECT_NEXT(scene->client, reply);
 }
 
+/* A pause of the whole cluster does not stop a transaction between its decision and its commit. */
+static void check_cluster_pause(struct scene *scene) {
+    prepare(scene, scene->client, "INCR $D\nINCR $P\n");
+    EXPECT(scene->other, "+OK", PAUSE);
+    commit(scene, "[:1 :1]");
+    ask(scene, scene->other, "MGET $D $P", "[1 1]");
+    EXPECT(scene->other, "+OK", "CLIENT UNPAUSE");
+}
+
 /* ---- refusals ---- */
 
 /* A shard that refuses writes refuses the whole transaction, but only if its script may write. */
@@ -395,7 +404,8 @@ START_TEST(nothing_runs_halfway) {
         check_filling,      check_first_use,    check_undeclared_keys,
         check_reservation,  check_late_import,  check_indirect_access,
         check_contention,   check_migrate,      check_pending_mark,
-        check_waiting_mark, check_kill,         check_restart,
+        check_waiting_mark, check_kill,         check_cluster_pause,
+        check_restart,
     };
     struct scene scene = {
         .options =

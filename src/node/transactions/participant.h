@@ -7,8 +7,8 @@
  *                     -> prepare -> keep -> commit
  *
  * Invariants
- *  1. PIN does all of EXEC's admission. The later steps wait for a pause and for a busy script, and
- *     are refused only where the node may not serve as a primary.
+ *  1. PIN does all of EXEC's admission. The later steps wait for a busy script, and for a pause of
+ *     this node alone. They are refused only where the node may not serve as a primary.
  *  2. A pin ends with its tunnel, at `unpin`, when the shard's epoch changes, when another shard
  *     asks for its decision, or after cluster-node-timeout without a step. A record's pins end only
  *     with the record. A front that has been silent for so long gets no further pin.

@@ -566,6 +566,18 @@ static enum admission for_entry_pause(const struct applicant *applicant) {
                : ADMISSION_GRANTED;
 }
 
+/* Whether a pause holds a step of a transaction that has its slot locks. A pause of the whole
+ * cluster does not, or it would leave transactions half committed. The server's own pause, which
+ * has no end time, needs a WAL that stands still. */
+static bool is_step_suspended(const struct applicant *applicant) {
+    const struct worker *worker = applicant->worker;
+    const struct node_state *state = node_state(worker->node);
+    return worker->is_paused &&
+           (!state->pause_covers_cluster || atomic_load(&state->pause_until_ms) == INT64_MAX) &&
+           (is_suspended(worker, applicant->connection, applicant->request) ||
+            remote_step_of(applicant->connection).writes_records);
+}
+
 /* Nothing may refuse a request that has begun: a gather, a transaction that another node has run, a
  * committed override, or a cross-shard step that has its slot locks or comes from a resolver. */
 static enum admission for_begun(const struct applicant *applicant) {
@@ -582,10 +594,7 @@ static enum admission for_begun(const struct applicant *applicant) {
     if (node_state(worker->node)->busy_error != NULL) {
         return held_for(applicant->worker, HOLD_SCRIPT);
     }
-    return !is_committed && (is_suspended(worker, connection, request) ||
-                             (worker->is_paused && remote_step_of(connection).writes_records))
-               ? ADMISSION_SUSPENDED
-               : ADMISSION_EXEMPT;
+    return !is_committed && is_step_suspended(applicant) ? ADMISSION_SUSPENDED : ADMISSION_EXEMPT;
 }
 
 /* The Sentinel port answers regardless of the state of the data. During a busy script, it refuses

@@ -55,6 +55,7 @@ static void pause_command(struct session *session) {
     if (node->script_texts != NULL) {
         node->script_texts->load_libraries(node); /* Read-only functions must not be paused. */
     }
+    bool covers_cluster = connection->face == FACE_TUNNEL;
     /* A pause that is on may become longer and stricter, not the opposite. */
     if (atomic_load(&state->pause_mode) != PAUSE_NONE &&
         atomic_load(&state->pause_until_ms) > now_ms) {
@@ -62,7 +63,9 @@ static void pause_command(struct session *session) {
         int64_t old_until_ms = atomic_load(&state->pause_until_ms);
         mode = old_mode > mode ? old_mode : mode;
         until_ms = old_until_ms > until_ms ? old_until_ms : until_ms;
+        covers_cluster &= state->pause_covers_cluster;
     }
+    node_state_writable(node)->pause_covers_cluster = covers_cluster;
     atomic_store(&node_state_writable(node)->pause_mode, mode);
     atomic_store(&node_state_writable(node)->pause_until_ms, until_ms);
     for (uint32_t i = 0; i < node->worker_count; i++) {

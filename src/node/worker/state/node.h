@@ -149,6 +149,7 @@ struct node_state {
     const char *busy_error;              /* the answer while a script runs long; else NULL */
     atomic_int pause_mode;               /* enum pause_mode */
     atomic_int_least64_t pause_until_ms; /* clock_monotonic_us() / 1000 */
+    bool pause_covers_cluster;           /* CLIENT PAUSE came from an entry node, for all nodes */
     /* Of the role, too: the error that names the primary, or "": redirection.h. */
     char redirection[NODE_REDIRECTION_BYTES];
 };
