@@ -64,6 +64,15 @@ class CrossShard(Tools):
         self.check_undo("EXEC", ("MULTI",), *(("EVAL", FILL, 1, tag, 400) for tag in self.tags), ("EXEC",))
         self.check_undo("UNLINK", ("CLIENT", "RELAXED", "ON"), ("GET", "a"), ("UNLINK", *keys), ("GET", "b"))
 
+    def test_undo_keeps_another_request_on_another_shard(self) -> None:
+        first, second = self.keys("key", 1001, 0, 0), self.keys("key", 0, 1001, 0)
+        for name, good, bad in (
+                ("MSET", [("MSET", *pairs(first, "a"))], [("MSET", *pairs(second, "b"))]),
+                ("EVAL", [("EVAL", FILL, 1, self.tags[0], 1001)], [("EVAL", FILL, 1, self.tags[1], 1001)]),
+                ("EXEC", *([("MULTI",), *(("SET", key, "c") for key in keys), ("EXEC",)] for keys in (first, second)))):
+            self.client.ask_each(good)
+            self.check_undo(name, *bad)
+
     def test_history_counts_each_key_of_a_request_once(self) -> None:
         self.client.ask("MSET", *pairs(self.keys("key", 500, 499, 1), "not large"))
         self.client.ask("MSET", *pairs(self.keys("key", 500, 500, 1), "large"))

@@ -16,6 +16,7 @@ from .undo_logs import EARLIEST, OFFSET, FormerLog, log_words
 CLOSE_MS = 10000                # notes of two shards that are at most so far apart are of one command
 FLUSHES = ("FLUSHALL", "FLUSHDB")
 INDEX_DROPPERS = (*FLUSHES, "SWAPDB", "FT.DROPINDEX")
+ALWAYS_NOTED = (*INDEX_DROPPERS, "FUNCTION", "UNDO")
 LARGE_KEYS_MIN = 1000           # a request that changes more keys is a bulk change
 FLUSH_CLOSE_MS = 60000          # people flush by hand, one node after the other
 EARLIER_MS = 300000             # the plan mentions notes of the same command that are so much older
@@ -300,6 +301,8 @@ class GoalBefore(Goal):
         if "(in " not in self._latest.arguments:     # A transaction or script can also change other databases.
             self.database = self._latest.flushed_database
         self._remark_on_others(found)
+        if self.command.partition(" ")[0] not in ALWAYS_NOTED:
+            self.remarks.append(f"Only bulk changes are listed by command, so this ignores any later, smaller {self.command}.")
         older = [str(logs[0].address) for logs, history in zip(shards, histories) if history.parts is None]
         if not older:
             self.transaction = self._latest.transaction or ""
@@ -382,8 +385,15 @@ def own_note(notes: Sequence[Note], latest: Note) -> Optional[Note]:
             return max(parts, key=lambda note: (note.command == latest.command, note.keys))
         notes = [note for note in notes if note.transaction is None]
     elif latest.transaction is not None:
-        notes = [note for note in notes if not note.transaction]
+        notes = [note for note in notes if not note.transaction and _is_same_request(note, latest)]
     return latest_note([note for note in notes if abs(note.time_ms - latest.time_ms) <= _close_ms(latest)])
+
+
+def _is_same_request(note: Note, latest: Note) -> bool:
+    """Whether two notes outside of cross-shard transactions can be one command that was sent to several shards. The notes of
+    EXEC have no arguments to compare."""
+    return note == latest or latest.command in FLUSHES or (
+        latest.command != "EXEC" and (note.user, note.arguments) == (latest.user, latest.arguments))
 
 
 def _close_ms(latest: Note) -> int:

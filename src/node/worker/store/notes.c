@@ -14,6 +14,8 @@
 
 /* A slower reading of both clocks was interrupted, and cannot be used to compare them. */
 #define CLOCK_READING_MS_MAX 2
+/* All shares of a relaxed request have the same arguments, so that an undo can match them. */
+static constexpr char SHARE_ARGUMENTS[] = "(one shard of a relaxed request)";
 
 /* ---- change notes ---- */
 
@@ -228,11 +230,12 @@ void notes_end_command(struct worker *worker, const struct connection *connectio
             worker->notes.command_is_marked = false;
         }
     } else if (node_state(worker->node)->busy_error == NULL) {
+        struct description text = describe(connection, command, redacted);
         if ((connection->flags & CONNECTION_BULK_SHARE) != 0) {
             worker->notes.marked_keys = key_tally_count(&worker->notes.group_keys).written;
             worker->notes.command_is_marked = worker->notes.marked_keys > 0;
+            text.change.arguments = span_of_string(SHARE_ARGUMENTS);
         }
-        struct description text = describe(connection, command, redacted);
         notes_end_group(worker, &text.change);
         description_free(&text);
     }
