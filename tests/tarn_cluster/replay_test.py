@@ -194,6 +194,7 @@ class Migrations(advice.Scenarios):
         self.send(self.old, command)
 
     def fail_over(self) -> None:
+        eventually(lambda: sum(node.info("tarn_cluster_is_voter") == "1" for node in self.running) >= 3)
         self.old.kill()
         self.new.start()
         eventually(lambda: self.new.info("role") == "master" or not self.new.ask("CLUSTER", "FAILOVER", "TAKEOVER"))
