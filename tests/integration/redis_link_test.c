@@ -397,15 +397,9 @@ START_TEST(a_full_sync_cancels_a_running_snapshot_which_is_then_repeated) {
     faults->calls[INJECTION_DIRECTORY].stall = true;
     EXPECT(client, "+Background saving started", "BGSAVE");
     eventually_int(faults->calls[INJECTION_DIRECTORY].waiting, >=, 1);
-    /* The backlog overflows. A new replication ID would wait for a rescue snapshot instead. */
-    server_pause(&server);
+    redis_expect(&primary, "OK", "DEBUG CHANGE-REPL-ID");
     redis_expect_number(&primary, 1, "CLIENT KILL TYPE replica");
-    redis_expect(&primary, "OK", "CONFIG SET repl-backlog-size 16kb");
-    for (int i = 0; i < 100; i++) {
-        freeReplyObject(redisCommand(primary.client, "SET filler %02000d", i));
-    }
     redis_expect(&primary, "OK", "SET key new");
-    server_resume(&server);
     expect_soon(client, "new", "GET key");
     injection_heal_disk(&server);
     expect_info_soon(client, "persistence", "rdb_bgsave_in_progress:0");

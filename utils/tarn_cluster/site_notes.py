@@ -96,8 +96,7 @@ def _single_restore_steps(cluster: Cluster) -> Iterator[str]:
     yield ("Note: a full sync replaced the data of a replica, because its primary restarted empty or REPLICAOF named an "
            "unrelated server. The replica first saved a rescue snapshot. To restore the missing keys, keep this order (newest "
            "data first), because existing keys are not replaced:")
-    yield ("restore only if keys are missing, because deleted keys return, too. A Redis primary that fails over, or restarts "
-           "with its data, also causes a rescue snapshot")
+    yield "restore only if keys are missing, because deleted keys return, too"
     yield "if REPLICAOF was a mistake, first correct it, and name the server that should have the keys with --node"
     for name, node in sorted(files, key=lambda file: file[0].rpartition("rescue-")[2], reverse=True):
         path, rdb = shlex.quote(os.path.join(node.info["tarn_rescue_dir"], name)), name + ".rdb"

@@ -594,10 +594,6 @@ enum redis_follower_stage redis_follower_stage(const struct redis_follower *foll
     return follower->stage;
 }
 
-const char *redis_follower_sync_id(const struct redis_follower *follower) {
-    return follower->coming.id;
-}
-
 const char *redis_follower_reason(const struct redis_follower *follower) {
     return follower->reason.length == 0 ? "" : follower->reason.bytes;
 }

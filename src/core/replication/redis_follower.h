@@ -87,8 +87,6 @@ bool redis_follower_loaded(struct redis_follower *follower, int64_t now_ms);
 void redis_follower_fill(struct redis_follower *follower, struct buffer *out, int64_t now_ms);
 
 enum redis_follower_stage redis_follower_stage(const struct redis_follower *follower);
-/* The replication ID that the primary has announced for the current full sync. */
-const char *redis_follower_sync_id(const struct redis_follower *follower);
 const char *redis_follower_reason(const struct redis_follower *follower);
 /* It ended at what this version does not have: another link would come to the same end. */
 bool redis_follower_is_refused(const struct redis_follower *follower);

@@ -705,7 +705,7 @@ static void begin_role(void *context) {
         node_set_flag(&server->node, NODE_IS_INCOMPLETE, true);
     }
     number_parse(span_of_string(replicaof->items[1]), &port);
-    replica_follow_at_startup(server->replica, replicaof->items[0], (uint16_t)port);
+    replica_follow(server->replica, replicaof->items[0], (uint16_t)port);
     if (has_marker) {
         replica_resume_sync(server->replica); /* Only a snapshot removes the marker. */
     }

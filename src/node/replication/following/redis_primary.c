@@ -41,8 +41,7 @@ struct redis_primary {
     enum dialect dialect;     /* of the server that wrote the last RDB file */
 
     /* The rescue snapshot before a full sync. */
-    char followed_id[REDIS_ID_BYTES + 1]; /* of the stream that the data is from; empty: unknown */
-    bool awaits_rescue;                   /* the RDB file is complete, and its load has not begun */
+    bool awaits_rescue; /* the RDB file is complete, and its load has not begun */
     bool has_data;
     uint64_t own_keys;
 
@@ -180,7 +179,6 @@ static void enter(void *context) {
     }
     slot_set_clear(&redis->replica->slots->missing);
     redis->replica->redis_stand.id[0] = '\0';
-    redis->followed_id[0] = '\0';
     replica_copy_begin(&redis->replica->copy, !node_has_flag(redis->node, NODE_IS_INCOMPLETE));
     set_follows_redis(redis, true);
 }
@@ -382,13 +380,9 @@ static void count_data(void *context) {
     redis->has_data = saving_rescue_has_data(redis->node);
 }
 
-/* Whether the RDB file is from another history than the node's data. A restarted replica does not
- * know its former replication ID, so it assumes that only if the file has under half its keys. */
-static bool is_file_unrelated(const struct redis_primary *redis) {
-    const struct replica *replica = redis->replica;
-    if (redis->followed_id[0] != '\0' || replica->generation != replica->startup_generation) {
-        return strcmp(redis->followed_id, redis_follower_sync_id(redis->follower)) != 0;
-    }
+/* Whether the RDB file has under half of the node's keys. Its replication ID would tell nothing,
+ * because that also changes when Redis fails over, or restarts with its data. */
+static bool is_file_much_smaller(const struct redis_primary *redis) {
     struct redis_follower_figures figures;
     redis_follower_figures_read(redis->follower, &figures);
     return 2 * figures.keys < redis->own_keys;
@@ -399,7 +393,7 @@ static bool rescue_data(struct redis_primary *redis) {
     struct saving *saving = atomic_load(&redis->replicator->server->saving);
     const struct lineage_part own = replica_data_stamp(redis->replica);
     const bool is_loss = redis->has_data && !node_has_flag(redis->node, NODE_IS_INCOMPLETE) &&
-                         is_file_unrelated(redis);
+                         is_file_much_smaller(redis);
     struct buffer ignored = BUFFER_EMPTY;
     const bool may_load =
         saving == nullptr || saving_rescue_permits_sync(saving, is_loss ? &own : nullptr, &ignored);
@@ -752,9 +746,6 @@ bool redis_primary_step(struct redis_primary *redis, bool *has_more) {
                 !intake_disk_is_behind(node);
     if (*has_more && !load_step(redis)) {
         return false;
-    }
-    if (replica->redis_stand.id[0] != '\0') {
-        memcpy(redis->followed_id, replica->redis_stand.id, sizeof(redis->followed_id));
     }
     struct redis_follower_figures figures;
     redis_follower_figures_read(redis->follower, &figures);

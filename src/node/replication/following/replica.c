@@ -275,13 +275,6 @@ void replica_follow(struct replica *replica, const char *host, uint16_t port) {
                         &RAFT_ID_NONE);
 }
 
-void replica_follow_at_startup(struct replica *replica, const char *host, uint16_t port) {
-    replica_follow(replica, host, port);
-    replica_lock_for_change(replica);
-    replica->startup_generation = replica->generation;
-    mutex_unlock(&replica->mutex);
-}
-
 void replica_follow_node(struct replica *replica, const char *host, struct replica_ports ports,
                          const struct raft_id *id) {
     ASSERT(node_is_stopped(&replica->server->node));

@@ -104,7 +104,6 @@ struct replica {
 
     enum replica_state state;
     uint64_t generation;           /* of whom to follow: a link of an older one ends */
-    uint64_t startup_generation;   /* the one that `replicaof` began at startup; 0: none */
     uint64_t link_generation;      /* of the link that there is, or was last */
     char host[REPLICA_HOST_BYTES]; /* empty: nobody is followed */
     struct replica_ports ports;
@@ -208,8 +207,6 @@ int64_t replica_visible_offset(const struct replica *replica, int64_t received);
 /* Identifies the data for a rescue snapshot where no WAL offset does. The value changes with each
  * REPLICAOF and each full sync. The caller holds the mutex. */
 struct lineage_part replica_data_stamp(const struct replica *replica);
-/* Like replica_follow(), for the primary that the configuration names at startup. */
-void replica_follow_at_startup(struct replica *replica, const char *host, uint16_t port);
 /* Records that the link to the primary is up. The caller holds the mutex. */
 void replica_mark_connected(struct replica *replica, int64_t now_ms);
 
