@@ -153,13 +153,53 @@ START_TEST(config_set_evicts_nothing_for_a_maxmemory_without_its_unit) {
     struct container container = container_start(_i, "--maxmemory-policy allkeys-lru");
     redisContext *client = container.client;
     EXPECT(client, "+OK", "SET key value");
-    EXPECT_PART(client, "Give maxmemory a unit", "CONFIG SET maxmemory 100");
+    EXPECT_PART(client, "check its unit", "CONFIG SET maxmemory 100");
     EXPECT(client, "+OK", "CONFIG SET maxmemory 100 maxmemory-policy noeviction");
-    EXPECT_PART(client, "Give maxmemory a unit", "CONFIG SET maxmemory-policy volatile-lru");
+    EXPECT_PART(client, "check its unit", "CONFIG SET maxmemory-policy volatile-lru");
     EXPECT(client, "+OK", "CONFIG SET maxmemory-policy allkeys-lru maxmemory 100mb");
     EXPECT(client, ":1", "DBSIZE");
     EXPECT(client, "+OK", "CONFIG SET maxmemory 1");
     container_stop(&container);
+}
+END_TEST
+
+START_TEST(config_set_evicts_no_keys_for_a_maxmemory_below_the_overhead) {
+    if (server_is_sanitized()) {
+        unit_skip("only jemalloc counts the memory of a node without keys");
+        return;
+    }
+    struct server server = server_start(server_worker_options[_i], "--enable-debug-command yes",
+                                        "--maxmemory-policy allkeys-lru", nullptr);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 1mb");
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 0");
+    EXPECT(client, "+OK", "DEBUG POPULATE 1000 key 2000");
+    EXPECT_PART(client, "would evict every key", "CONFIG SET maxmemory 1mb");
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 1mb maxmemory-policy volatile-lru");
+    EXPECT_PART(client, "would evict every key", "CONFIG SET maxmemory-policy allkeys-lfu");
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 0");
+    EXPECT(client, ":1", "EXPIRE key:1 1000");
+    EXPECT_PART(client, "would evict every key", "CONFIG SET maxmemory 1mb");
+    EXPECT(client, ":1000", "DBSIZE");
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 1 maxmemory-policy allkeys-lru");
+    expect_soon(client, ":0", "DBSIZE");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
+/* The tests of Redis derive limits from used_memory, which can be below the estimated overhead. */
+START_TEST(config_set_accepts_a_maxmemory_near_the_memory_in_use) {
+    struct server server =
+        server_start(server_worker_options[_i], "--maxmemory-policy allkeys-lru", nullptr);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET key value");
+    const long long used = info(client, "used_memory") - info(client, "mem_not_counted_for_evict");
+    char command[64];
+    snprintf(command, sizeof(command), "CONFIG SET maxmemory %lld", used + 100'000);
+    EXPECT(client, "+OK", command);
+    redisFree(client);
+    server_stop(&server);
 }
 END_TEST
 
@@ -199,6 +239,8 @@ int main(void) {
         a_startup_or_full_sync_that_exceeds_maxmemory_is_logged,
         a_maxmemory_below_the_overhead_is_refused_at_startup,
         config_set_evicts_nothing_for_a_maxmemory_without_its_unit,
+        config_set_evicts_no_keys_for_a_maxmemory_below_the_overhead,
+        config_set_accepts_a_maxmemory_near_the_memory_in_use,
         the_estimate_of_the_overhead_fits_an_empty_server,
     };
     return unit_run(server_suite("memory_limit", tests, UNIT_COUNT(tests)));

@@ -176,6 +176,17 @@ class Overrides(undo_test.Tools):
         self.assertIn("Changed on 3 of 3 nodes, and stored on 3.", self.say(*words))
         self.assertTrue(all(peer.login("default", "sesame-new") for peer in peers))
 
+    def test_a_reload_checks_the_values_that_it_does_not_apply(self) -> None:
+        node, = self.peers(1, ALONE)
+        assert node.process
+        self.assertEqual(node.send("CONFIG SET maxmemory 100mb"), [b"OK"])
+        for count, lines in enumerate(("maxmemory 4mb\n", "maxmemory 8mb\ndatabases 65536\n"), 1):
+            node.file.write_text(ALONE + lines)
+            node.process.send_signal(signal.SIGHUP)
+            wait_until("the reload is refused", lambda n=count: node.log.read_text("utf-8").count("no key would fit") == n)
+        node.ask("CONFIG", "OVERRIDE", "RESET", "maxmemory")
+        self.assertEqual(node.option("maxmemory"), "0")
+
     def test_a_wiped_node_allows_only_inspection_until_it_has_the_users(self) -> None:
         first, _, third = peers = self.peers(3, USERS + "cluster-secret sesame-nodes\n")
         self.assertEqual(first.send("ACL DELUSER old", "ACL SETUSER default -flushall", "CONFIG SET requirepass sesame-default"),

@@ -57,8 +57,9 @@ static const struct option rows[] = {
             "as 75%, is relative to the container's memory limit or the machine's memory. "
             "The server's own overhead is about 1.5 MiB, plus 256 KiB per worker and 5.5 MiB in "
             "cluster mode. A lower limit is refused at startup, on reload, by CONFIG REWRITE and "
-            "as a cluster's override. Otherwise, CONFIG SET accepts it, except for 2 to 99999 "
-            "bytes with a policy that evicts.",
+            "as a cluster's override. Otherwise, CONFIG SET refuses it only with a policy that "
+            "evicts: always from 2 to 99999 bytes, and above that if existing keys would be "
+            "evicted.",
     },
     {
         .name = "maxmemory-policy",

@@ -171,16 +171,23 @@ void config_on_change(struct config *config, const char *name, config_change fun
     entry->change_context = context;
 }
 
-void config_on_store(struct config *config, const char *name, config_change function,
-                     void *context) {
+void config_before_change(struct config *config, const char *name, config_change function,
+                          void *context) {
+    struct config_entry *entry = config_find(config, span_of_string(name));
+    ASSERT(entry != nullptr);
+    entry->change_check = function;
+    entry->change_check_context = context;
+}
+
+void config_on_store(struct config *config, const char *name, config_store_check function) {
     struct config_entry *entry = config_find(config, span_of_string(name));
     ASSERT(entry != nullptr);
     entry->store_check = function;
-    entry->store_context = context;
 }
 
-bool config_entry_may_be_stored(const struct config_entry *entry, struct buffer *error) {
-    return entry->store_check == nullptr || entry->store_check(entry->store_context, error);
+bool config_entry_may_be_stored(const struct config_entry *entry, const struct options *options,
+                                struct buffer *error) {
+    return entry->store_check == nullptr || entry->store_check(options, error);
 }
 
 void config_observe(struct config *config, config_observer observer, void *context) {
@@ -259,6 +266,7 @@ struct assignment {
     void *other;     /* the new value, and once exchanged, the old one */
     bool lacks_unit; /* as the user typed it: option_lacks_unit() */
     bool changes;
+    const struct options *stored; /* for the checks of config_on_store(), or nullptr to skip them */
 };
 
 /* Whether the new value differs from the old one. The text of a custom value may hide a part of it:
@@ -383,7 +391,7 @@ static void assignment_report(const struct assignment *assignment) {
 
 /* Parses the new values, and puts them into their fields. Returns count, or the index of an invalid
  * value. The fields are unchanged in that case. */
-static size_t assignments_begin(struct assignment *assignments, size_t count, bool is_stored,
+static size_t assignments_begin(struct assignment *assignments, size_t count,
                                 struct buffer *reason) {
     for (size_t i = 0; i < count; i++) {
         if (!assignment_read(&assignments[i], reason)) {
@@ -391,8 +399,12 @@ static size_t assignments_begin(struct assignment *assignments, size_t count, bo
         }
     }
     assignments_exchange(assignments, count);
-    for (size_t i = 0; is_stored && i < count; i++) {
-        if (!config_entry_may_be_stored(assignments[i].entry, reason)) {
+    for (size_t i = 0; i < count; i++) {
+        const struct config_entry *entry = assignments[i].entry;
+        const struct options *stored = assignments[i].stored;
+        if ((stored != nullptr && !config_entry_may_be_stored(entry, stored, reason)) ||
+            (assignments[i].changes && entry->change_check != nullptr &&
+             !entry->change_check(entry->change_check_context, reason))) {
             assignments_exchange_back(assignments, count);
             return i;
         }
@@ -401,9 +413,8 @@ static size_t assignments_begin(struct assignment *assignments, size_t count, bo
 }
 
 /* Answers count, or the index of the assignment that failed: then nothing has changed. */
-static size_t assignments_run(struct assignment *assignments, size_t count, bool is_stored,
-                              struct buffer *reason) {
-    const size_t begun = assignments_begin(assignments, count, is_stored, reason);
+static size_t assignments_run(struct assignment *assignments, size_t count, struct buffer *reason) {
+    const size_t begun = assignments_begin(assignments, count, reason);
     if (begun != count) {
         return begun;
     }
@@ -492,7 +503,7 @@ static void log_meaningless(const struct assignment *assignments, size_t count) 
 /* Like assignments_run(), but calls only the trial's check, and then restores the old values. */
 static size_t assignments_try(struct assignment *assignments, size_t count,
                               const struct config_trial *trial, struct buffer *reason) {
-    const size_t begun = assignments_begin(assignments, count, trial->is_stored, reason);
+    const size_t begun = assignments_begin(assignments, count, reason);
     if (begun != count) {
         return begun;
     }
@@ -536,6 +547,7 @@ static bool set_or_try(struct config *config, const struct span *pairs, size_t c
     for (size_t i = 0; i < count; i++) {
         assignments[i].name = pairs[2 * i];
         assignments[i].text = pairs[2 * i + 1];
+        assignments[i].stored = trial->is_stored ? config->options : nullptr;
         assignments[i].entry = config_find(config, pairs[2 * i]);
         if (assignments[i].entry == NULL ||
             (assignments[i].entry->row->flags & OPTION_FILE_ONLY) != 0) {
@@ -554,7 +566,7 @@ static bool set_or_try(struct config *config, const struct span *pairs, size_t c
             goto out;
         }
     }
-    size_t failed = trial->check == NULL ? assignments_run(assignments, count, false, &reason)
+    size_t failed = trial->check == NULL ? assignments_run(assignments, count, &reason)
                                          : assignments_try(assignments, count, trial, &reason);
     done = failed == count;
     if (done) {
@@ -611,8 +623,25 @@ void config_sources_free(struct config *fresh) {
     memory_free(options);
 }
 
+/* Whether a restart would accept the options of FRESH. A reload does not apply those that have an
+ * override or need a restart, so the checks of its assignments do not see them. */
+static bool sources_check(const struct config *config, const struct config *fresh,
+                          struct buffer *error) {
+    struct buffer reason = BUFFER_EMPTY;
+    bool is_valid = true;
+    for (size_t i = 0; is_valid && i < config->count; i++) {
+        is_valid = config_entry_may_be_stored(&config->entries[i], fresh->options, &reason);
+    }
+    if (!is_valid) {
+        buffer_format(error, "The server could not start with this configuration: %.*s\n",
+                      (int)reason.length, reason.bytes);
+    }
+    buffer_free(&reason);
+    return is_valid;
+}
+
 /* Loads a second configuration from the same sources, without repeating earlier notes. Returns NULL
- * if that fails, or if the sources look truncated. */
+ * if that fails, if the sources look truncated, or if a restart would refuse them. */
 static struct config *sources_load(const struct config *config, struct buffer *notes,
                                    struct buffer *error) {
     struct config *fresh = config_sources_new(config);
@@ -622,7 +651,7 @@ static struct config *sources_load(const struct config *config, struct buffer *n
         fresh->entries[i].noted = config->entries[i].noted;
     }
     if (config_load(fresh, notes, error) == CONFIG_REQUEST_FAIL ||
-        !config_losses_check(config, fresh, error)) {
+        !config_losses_check(config, fresh, error) || !sources_check(config, fresh, error)) {
         config_sources_free(fresh);
         return NULL;
     }
@@ -660,6 +689,7 @@ static size_t news_find(const struct config *config, const struct config *fresh,
             news[count].entry = entry;
             news[count].name = span_of_string(entry->row->name);
             news[count].text = text;
+            news[count].stored = config->options;
             news[count].lacks_unit = fresh->entries[i].lacks_unit;
             count++;
         }
@@ -702,7 +732,7 @@ bool config_reload(struct config *config, struct buffer *notes, struct buffer *e
     struct assignment *news = memory_alloc_zeroed(config->count * sizeof(*news));
     size_t count = news_settle(news, news_find(config, fresh, news), &news_notes);
     struct buffer reason = BUFFER_EMPTY;
-    size_t failed = assignments_run(news, count, true, &reason);
+    size_t failed = assignments_run(news, count, &reason);
     if (failed == count) {
         buffer_append_span(notes, buffer_span(&news_notes));
         buffer_clear(&config->noted_lines);

@@ -86,10 +86,14 @@ void config_get(const struct config *config, const struct span *patterns, size_t
 typedef bool (*config_change)(void *context, struct buffer *error);
 void config_on_change(struct config *config, const char *name, config_change function,
                       void *context);
+/* Registers a check that runs before any change of the option takes effect. The function sees all
+ * new values in the options, and changes nothing. */
+void config_before_change(struct config *config, const char *name, config_change function,
+                          void *context);
 /* Registers a check for values that outlast the process: those of a reload, CONFIG REWRITE and
- * CONFIG OVERRIDE SET. The function sees the value in the options, and changes nothing. */
-void config_on_store(struct config *config, const char *name, config_change function,
-                     void *context);
+ * CONFIG OVERRIDE SET. A reload also checks the options with which a restart would begin. */
+typedef bool (*config_store_check)(const struct options *options, struct buffer *error);
+void config_on_store(struct config *config, const char *name, config_store_check function);
 
 /* A change of an option at run time. Both values are empty if the option is sensitive. */
 struct option_report {

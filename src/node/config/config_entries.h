@@ -54,8 +54,9 @@ struct config_entry {
     struct option_edit edit;
     config_change change;
     void *change_context;
-    config_change store_check;
-    void *store_context;
+    config_change change_check;
+    void *change_check_context;
+    config_store_check store_check;
     config_observer observer;
     void *observer_context;
 };
@@ -102,9 +103,9 @@ void config_imply_defaults(struct config *config);
 /* The option has this value, as CONFIG GET shows it. */
 bool config_entry_is(const struct config_entry *entry, struct span text);
 
-/* Whether the option's value passes its check of config_on_store(). If not, `error` says why. */
+/* Whether OPTIONS pass the entry's check of config_on_store(). If not, `error` says why. */
 [[nodiscard]] bool config_entry_may_be_stored(const struct config_entry *entry,
-                                              struct buffer *error);
+                                              const struct options *options, struct buffer *error);
 
 /* Whether the option is a limit so small that it probably lacks a percent sign or a unit. */
 bool config_entry_is_tiny(const struct config_entry *entry);

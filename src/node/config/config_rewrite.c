@@ -345,7 +345,8 @@ static bool values_check(const struct config *config, struct buffer *error) {
     bool is_valid = true;
     for (size_t i = 0; is_valid && i < config->count; i++) {
         const struct config_entry *entry = &config->entries[i];
-        is_valid = is_left_out(config, entry) || config_entry_may_be_stored(entry, &reason);
+        is_valid = is_left_out(config, entry) ||
+                   config_entry_may_be_stored(entry, config->options, &reason);
     }
     if (!is_valid) {
         buffer_format(error, "ERR Rewriting config file: the server could not start with it: %.*s",

@@ -6,6 +6,7 @@
 #include "base/memory.h"
 #include "base/paging.h"
 #include "base/protocol/info_fields.h"
+#include "core/store/eviction.h"
 #include "node/server/server.h"
 #include "node/worker/state/worker.h"
 #include "node/worker/tick/worker_setup.h"
@@ -26,7 +27,9 @@ static constexpr uint64_t OVERHEAD_BYTES_PER_WORKER = 256 * 1024;
 static constexpr uint64_t OVERHEAD_BYTES_PER_DATABASE = 16; /* in each worker */
 static constexpr uint64_t OVERHEAD_BYTES_OF_CLUSTER = 5632 * 1024;
 /* A smaller maxmemory probably lacks its unit or percent sign. */
-static constexpr int64_t PLAUSIBLE_BYTES_MIN = 100'000;
+static constexpr uint64_t PLAUSIBLE_BYTES_MIN = 100'000;
+/* The tests of Redis derive limits from used_memory, which varies a little between commands. */
+static constexpr uint64_t USE_TOLERANCE_BYTES = 128 * 1024;
 
 static uint64_t in_mib(uint64_t bytes) {
     return bytes >> 20;
@@ -85,6 +88,13 @@ static uint64_t bytes_of(const struct store_options *options, uint64_t available
     return percent == 0 ? (uint64_t)options->maxmemory_setting : available * percent / 100;
 }
 
+static uint64_t overhead_of(const struct options *options) {
+    const uint64_t per_worker = OVERHEAD_BYTES_PER_WORKER +
+                                (uint64_t)options->server.databases * OVERHEAD_BYTES_PER_DATABASE;
+    return OVERHEAD_BYTES + server_worker_count(&options->server) * per_worker +
+           (options->cluster.enabled ? OVERHEAD_BYTES_OF_CLUSTER : 0);
+}
+
 bool memory_limit_check(const struct options *options, struct buffer *error) {
     const struct store_options *store = &options->store;
     uint64_t available = machine_bytes();
@@ -96,10 +106,7 @@ bool memory_limit_check(const struct options *options, struct buffer *error) {
     }
     const uint64_t bytes = bytes_of(store, available);
     const uint32_t workers = server_worker_count(&options->server);
-    const uint64_t per_worker = OVERHEAD_BYTES_PER_WORKER +
-                                (uint64_t)options->server.databases * OVERHEAD_BYTES_PER_DATABASE;
-    const uint64_t overhead = OVERHEAD_BYTES + workers * per_worker +
-                              (options->cluster.enabled ? OVERHEAD_BYTES_OF_CLUSTER : 0);
+    const uint64_t overhead = overhead_of(options);
     if (store->maxmemory_setting == 0 || bytes >= overhead) {
         return true;
     }
@@ -111,17 +118,35 @@ bool memory_limit_check(const struct options *options, struct buffer *error) {
     return false;
 }
 
-bool memory_limit_check_eviction(const struct store_options *options, struct buffer *error) {
-    const int64_t bytes = options->maxmemory_setting;
-    if (options->maxmemory_policy == MAXMEMORY_NO_EVICTION || bytes <= 1 ||
-        bytes >= PLAUSIBLE_BYTES_MIN) {
+/* Whether the node has keys that maxmemory-policy may evict, and would exceed this limit even
+ * without any keys. The estimate of the overhead alone can be too high for that. Under a stop. */
+static bool would_evict_all(const struct node *node, uint64_t bytes) {
+    bool has_keys = false;
+    for (uint32_t i = 0; i < node->keyspace->store_count; i++) {
+        has_keys |= eviction_is_possible(node->keyspace->stores[i]);
+    }
+    return has_keys &&
+           bytes + node_heap_bytes(node) + USE_TOLERANCE_BYTES < node_counted_memory(node);
+}
+
+bool memory_limit_check_eviction(const struct memory_limit *limit, struct buffer *error) {
+    const struct server *server = limit->server;
+    const struct store_options *store = &server->options->store;
+    const int64_t setting = store->maxmemory_setting;
+    if (store->maxmemory_policy == MAXMEMORY_NO_EVICTION || setting == 0 || setting == 1) {
+        return true;
+    }
+    const uint64_t bytes = bytes_of(store, atomic_load(&limit->available_bytes));
+    const uint64_t overhead = overhead_of(server->options);
+    if (bytes >= PLAUSIBLE_BYTES_MIN &&
+        (bytes >= overhead || !would_evict_all(&server->node, bytes))) {
         return true;
     }
     buffer_format(error,
-                  "maxmemory is only %" PRId64
-                  " bytes, so maxmemory-policy would evict every key that it "
-                  "can. Give maxmemory a unit: write 100mb or 75%%, for example",
-                  bytes);
+                  "maxmemory is only %" PRIu64 " bytes, but the server itself needs %" PRIu64
+                  " KiB, so maxmemory-policy would evict every key that it can. Raise the limit, "
+                  "and check its unit: write 100mb or 75%%, for example",
+                  bytes, overhead >> 10);
     return false;
 }
 

@@ -9,7 +9,8 @@
  *  4. A maxmemory below the memory use of an empty server is refused, except by CONFIG SET, which
  *     the tests of Redis and its clients use to provoke OOM errors.
  *  5. CONFIG SET refuses to combine an eviction policy with a maxmemory that seems to lack its
- *     unit. The value 1 is exempt, because those tests also use it to force evictions.
+ *     unit, or with one below the overhead while there are keys to evict. The value 1 is exempt,
+ *     because those tests also use it to force evictions.
  *
  * Lifecycle: memory_limit_init() before the workers exist. There is nothing to free.
  */
@@ -17,8 +18,6 @@
 #define TARN_SERVER_MEMORY_LIMIT_H
 
 #include "node/config/parts.h"
-
-struct store_options;
 
 struct memory_limit {
     struct server *server;
@@ -34,8 +33,8 @@ struct memory_limit {
 
 /* Checks that maxmemory leaves memory for data. Needs no server. False: `error` says why not. */
 [[nodiscard]] bool memory_limit_check(const struct options *options, struct buffer *error);
-/* Checks rule 5, and likewise explains a failure. */
-[[nodiscard]] bool memory_limit_check_eviction(const struct store_options *options,
+/* Checks rule 5, and likewise explains a failure. Under a stop. */
+[[nodiscard]] bool memory_limit_check_eviction(const struct memory_limit *limit,
                                                struct buffer *error);
 
 /* Reads the limit, and calls memory_limit_apply(). */

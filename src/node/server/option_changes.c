@@ -303,27 +303,16 @@ static bool change_workers(void *context, struct buffer *error) {
     return true;
 }
 
-static bool check_eviction(const struct server *server, struct buffer *error) {
-    return memory_limit_check_eviction(&server->options->store, error);
+static bool check_eviction(void *context, struct buffer *error) {
+    const struct server *server = context;
+    return memory_limit_check_eviction(server->memory_limit, error);
 }
 
 /* Turns a percentage into bytes before the workers read maxmemory. */
 static bool change_maxmemory(void *context, struct buffer *error) {
     const struct server *server = context;
-    if (!check_eviction(context, error)) {
-        return false;
-    }
     memory_limit_apply(server->memory_limit);
     return change_cold(context, error) && change_workers(context, error);
-}
-
-static bool change_policy(void *context, struct buffer *error) {
-    return check_eviction(context, error) && change_workers(context, error);
-}
-
-static bool check_maxmemory(void *context, struct buffer *error) {
-    const struct server *server = context;
-    return memory_limit_check(server->options, error);
 }
 
 static bool change_activedefrag(void *context, struct buffer *error) {
@@ -347,8 +336,7 @@ static bool change_save(void *context, struct buffer *error) {
 }
 
 bool option_changes_check(void *server, struct buffer *error) {
-    return cold_setup_validate(server, error) && change_maxclients(server, error) &&
-           check_eviction(server, error);
+    return cold_setup_validate(server, error) && change_maxclients(server, error);
 }
 
 /* The function that applies a change of each option. The TLS options share change_tls(). */
@@ -400,7 +388,7 @@ static const struct {
     {"shutdown-timeout", change_shutdown},
     {"shutdown-on-sigint", change_shutdown},
     {"shutdown-on-sigterm", change_shutdown},
-    {"maxmemory-policy", change_policy},
+    {"maxmemory-policy", change_workers},
     {"slowlog-log-slower-than", change_workers},
     {"slowlog-max-len", change_workers},
     {"latency-monitor-threshold", change_workers},
@@ -457,5 +445,7 @@ void option_changes_register(struct server *server) {
     for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
         config_on_change(server->config, changes[i].name, changes[i].function, server);
     }
-    config_on_store(server->config, "maxmemory", check_maxmemory, server);
+    config_before_change(server->config, "maxmemory", check_eviction, server);
+    config_before_change(server->config, "maxmemory-policy", check_eviction, server);
+    config_on_store(server->config, "maxmemory", memory_limit_check);
 }
