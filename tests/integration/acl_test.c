@@ -110,6 +110,32 @@ START_TEST(a_file_without_the_default_user_leaves_requirepass_in_force) {
 }
 END_TEST
 
+START_TEST(a_load_removes_the_password_only_on_purpose) {
+    struct server server = start_with_users("user ann on >a\nuser default on >p ~* &* +@all\n",
+                                            server_worker_options[_i]);
+    redisContext *admin = connect_as(&server, "AUTH p");
+    static const char *const truncated[] = {"", "user ann on >a\n# user default on nopass\n"};
+    for (size_t i = 0; i < UNIT_COUNT(truncated); i++) {
+        file_write(server.folder, "users.acl", truncated[i]);
+        EXPECT_PART(admin, "write 'user default on nopass ~* &* +@all'", "ACL LOAD");
+        EXPECT(admin, WRONG_PASSWORD, "AUTH default other");
+    }
+    server_expect_log(&server, "ACL LOAD failed: The ACL file has no line for the default user");
+    file_write(server.folder, "users.acl", " USER  default on nopass ~* &* +@all\n");
+    EXPECT(admin, "+OK", "ACL LOAD");
+    EXPECT(admin, "+OK", "AUTH default other");
+
+    file_write(server.folder, "users.acl", "");
+    EXPECT(admin, "+OK", "CONFIG SET requirepass secret");
+    EXPECT(admin, "+OK", "ACL LOAD");
+    freeReplyObject(redisCommand(admin, "CONFIG SET requirepass %s", ""));
+    EXPECT(admin, "+OK", "ACL LOAD");
+    EXPECT(admin, "+OK", "AUTH default other");
+    redisFree(admin);
+    stop_with_users(&server);
+}
+END_TEST
+
 START_TEST(a_config_set_that_fails_leaves_the_passwords_alone) {
     struct server server = server_start(server_worker_options[_i], NULL);
     redisContext *admin = server_connect(&server);
@@ -297,6 +323,7 @@ int main(void) {
     };
     const TTest *once[] = {
         a_file_without_the_default_user_leaves_requirepass_in_force,
+        a_load_removes_the_password_only_on_purpose,
         every_command_that_waits_for_keys_is_in_the_list_above,
         a_replica_needs_psync_and_replconf_and_goes_with_its_user,
         nodes_that_prove_the_secret_are_no_users,

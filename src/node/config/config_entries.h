@@ -81,6 +81,7 @@ struct config {
     bool skips_errors;            /* loading continues after an error, and sets has_errors */
     bool has_errors;
     bool has_default_line;     /* the main file, not an included one, has a `user default` line */
+    bool has_acl_default;      /* the ACL file had such a line when it was last loaded or saved */
     bool has_fixed_password;   /* the command line or standard input sets requirepass */
     bool has_file_settings;    /* a loaded file has a line other than a comment or `include` */
     bool has_built_in_save;    /* nobody has set `save`: config_persistence.h */

@@ -25,6 +25,20 @@ static bool defines_default(const struct config *fresh) {
     return false;
 }
 
+bool config_losses_has_acl_default(struct span text) {
+    struct config_lines lines = config_lines_of(text);
+    for (struct span line; config_lines_next(&lines, &line);) {
+        line = config_line_trimmed(line);
+        if (span_is(rule_take_word(&line), "user")) {
+            line = config_line_trimmed(line);
+            if (span_equal(rule_take_word(&line), span_of_string(USER_DEFAULT_NAME))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* Whether the users in TEXT, which has the form of an ACL file, need a login without
  * requirepass. */
 static bool needs_login(const struct config *config, struct span text) {
@@ -48,6 +62,21 @@ static bool acl_file_needs_login(const struct config *config) {
                            needs_login(config, buffer_span(&text));
     buffer_free(&text);
     return is_needed;
+}
+
+/* Whether the reload removes requirepass, and so takes the default user's passwords from an ACL
+ * file that has lost that user. */
+static bool loses_acl_default(const struct config *config, const struct config *fresh) {
+    const struct config_entry *known = config_find(config, span_of_string("requirepass"));
+    const struct server_options *running = &config->options->server;
+    struct buffer text = BUFFER_EMPTY;
+    const bool is_lost =
+        config->has_acl_default && running->requirepass[0] != '\0' &&
+        known->source_text.length != 0 && fresh->options->server.requirepass[0] == '\0' &&
+        (file_read_whole(running->aclfile, USERS_FILE_BYTES_MAX, &text) != FILE_DONE ||
+         !config_losses_has_acl_default(buffer_span(&text)));
+    buffer_free(&text);
+    return is_lost;
 }
 
 /* Whether the reload would open the default user, although no new line asks for that. */
@@ -77,6 +106,10 @@ bool config_losses_check(const struct config *config, const struct config *fresh
             error,
             "The configuration file has lost all of its settings, so it may be truncated. Restore "
             "it. To return to the defaults, keep at least one setting, or restart.\n");
+        return false;
+    }
+    if (loses_acl_default(config, fresh)) {
+        buffer_append_string(error, CONFIG_LOSSES_ACL_ERROR "\n");
         return false;
     }
     if (loses_password(config, fresh)) {

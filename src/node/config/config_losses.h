@@ -8,6 +8,14 @@
 
 #include "node/config/config.h"
 
+#define CONFIG_LOSSES_ACL_ERROR                                                                    \
+    "The ACL file has no line for the default user, so clients would need no login. The file may " \
+    "be truncated. Restore the line. To remove the password, write 'user default on nopass ~* &* " \
+    "+@all'."
+
+/* Whether TEXT, which has the form of an ACL file, has a line for the default user. */
+[[nodiscard]] bool config_losses_has_acl_default(struct span text);
+
 /* Whether the running CONFIG may reload FRESH, which has just loaded the same sources. Returns
  * false with a line in ERROR if the file has lost all of its settings, or if only a missing line
  * would remove the default user's password. May read the ACL file. */

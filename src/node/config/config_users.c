@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "core/access/absent_names.h"
 #include "node/config/config_loading.h"
+#include "node/config/config_losses.h"
 #include "node/config/secret_mode.h"
 
 #include <sys/stat.h>
@@ -189,10 +190,18 @@ bool config_users_load(const struct config *config, struct users *users, struct 
     return is_done;
 }
 
-bool config_users_activate(struct config *config, struct users *users, struct buffer *error) {
+bool config_users_activate(struct config *config, struct users *users, bool needs_login,
+                           struct buffer *error) {
     struct buffer text = BUFFER_EMPTY;
-    const bool is_done = load(config, users, &text, error);
+    bool is_done = load(config, users, &text, error);
+    const bool has_file = config->options->server.aclfile[0] != '\0';
+    const bool has_default = has_file && config_losses_has_acl_default(buffer_span(&text));
+    if (is_done && has_file && !has_default && needs_login && !users_need_login(users)) {
+        buffer_append_string(error, CONFIG_LOSSES_ACL_ERROR);
+        is_done = false;
+    }
     if (is_done) {
+        config->has_acl_default = has_default;
         user_edits_reset(&config->edits.users, buffer_span(&text));
     }
     buffer_free(&text);
@@ -345,6 +354,7 @@ bool config_users_save(struct config *config, struct users *users, struct buffer
                            ? EFBIG
                            : file_replace(path, buffer_span(&text), secret_mode(mode));
     if (reason == 0) {
+        config->has_acl_default = true;
         user_edits_written(edits, buffer_span(&text));
     } else {
         buffer_append_string(error, strerror(reason));

@@ -31,8 +31,11 @@ bool config_users_parse(struct users *users, const struct rule_setting *setting,
  * directory. False: as above. */
 bool config_users_load(const struct config *config, struct users *users, struct buffer *error);
 
-/* The same for users that will replace all active ones, so that no edit is pending afterwards. */
-bool config_users_activate(struct config *config, struct users *users, struct buffer *error);
+/* The same for users that will replace all active ones, so that no edit is pending afterwards.
+ * NEEDS_LOGIN says that the active default user is protected. An ACL file then cannot remove the
+ * protection by merely omitting that user. */
+bool config_users_activate(struct config *config, struct users *users, bool needs_login,
+                           struct buffer *error);
 
 /* Reads the configuration's files again, and adds to USERS every user that a restart, SIGHUP or ACL
  * LOAD would create now. Returns false if a file is unreadable, invalid or a pipe. Any thread. */

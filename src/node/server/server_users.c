@@ -24,9 +24,11 @@ static void remember_options(struct server *server) {
 }
 
 bool server_users_load(struct server *server, struct connection *running, struct buffer *error) {
+    const struct user *own = user_overrides_own(server, span_of_string(USER_DEFAULT_NAME));
+    const bool needs_login = own != nullptr && (!own->is_enabled || !own->has_no_password);
     struct users fresh;
     users_init(&fresh);
-    bool is_done = config_users_activate(server->config, &fresh, error);
+    bool is_done = config_users_activate(server->config, &fresh, needs_login, error);
     if (is_done) {
         user_overrides_overlay(server, &fresh);
         mutex_lock(&server->users_mutex);

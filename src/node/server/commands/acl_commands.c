@@ -142,6 +142,7 @@ static void load_command(struct session *session) {
     if (server_users_load(session_server(session), session->connection, &error)) {
         reply_ok(session->reply);
     } else {
+        log_warning("ACL LOAD failed: %.*s", (int)error.length, error.bytes);
         reply_error_format(session->reply, "ERR %.*s", (int)error.length, error.bytes);
     }
     buffer_free(&error);

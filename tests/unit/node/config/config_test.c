@@ -1343,6 +1343,24 @@ START_TEST(reloading_removes_the_password_only_on_purpose) {
 }
 END_TEST
 
+START_TEST(reloading_refuses_an_acl_file_that_has_lost_the_default_user) {
+    file_write("users.acl", "user default on >y\n");
+    file_write("a.conf", "aclfile users.acl\nrequirepass x\n");
+    restart();
+    struct users users;
+    users_init(&users);
+    ck_assert(config_users_activate(config, &users, false, &error));
+    users_free(&users);
+    file_write("users.acl", "");
+    reload_with("aclfile users.acl\nrequirepass z\n");
+    file_write("a.conf", "aclfile users.acl\nrequirepass \"\"\n");
+    ck_assert(!config_reload(config, &notes, &error));
+    ck_assert_ptr_nonnull(strstr(text(&error), "The ACL file has no line for the default user"));
+    file_write("users.acl", "user default on nopass\n");
+    ck_assert(config_reload(config, &notes, &error));
+}
+END_TEST
+
 /* Texts */
 
 START_TEST(the_manual_names_every_option_that_has_a_meaning) {
@@ -1464,6 +1482,7 @@ int main(void) {
         reloading_refuses_a_file_that_has_lost_all_settings,
         reloading_counts_the_settings_of_a_file_that_the_command_line_includes,
         reloading_removes_the_password_only_on_purpose,
+        reloading_refuses_an_acl_file_that_has_lost_the_default_user,
         the_manual_names_every_option_that_has_a_meaning,
         help_starts_with_common_options_that_exist,
     };
