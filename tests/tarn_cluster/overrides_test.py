@@ -176,6 +176,16 @@ class Overrides(undo_test.Tools):
         self.assertIn("Changed on 3 of 3 nodes, and stored on 3.", self.say(*words))
         self.assertTrue(all(peer.login("default", "sesame-new") for peer in peers))
 
+    def test_without_a_secret_the_password_changes_on_all_nodes_or_on_none(self) -> None:
+        first, second, _ = peers = self.peers(3, "")
+        for password in "sesame-old", "sesame-new":
+            self.assertEqual(first.send(f"CONFIG SET requirepass {password} masterauth {password}"), [b"OK"])
+            self.assertEqual([peer.login("default", password) for peer in peers], [True] * 3)
+        second.raw("AUTH sesame-new", "CONFIG SET masterauth wrong")
+        refusal = second.send("AUTH sesame-new", "CONFIG SET requirepass sesame-last masterauth sesame-last")[1]
+        self.assertRegex(str(refusal), f"not changed.*tarn-cluster config set.*{first}.*refuses the link")
+        self.assertEqual([peer.login("default", "sesame-new") for peer in peers], [True] * 3)
+
     def test_a_reload_checks_the_values_that_it_does_not_apply(self) -> None:
         node, = self.peers(1, ALONE)
         assert node.process

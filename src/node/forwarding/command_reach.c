@@ -34,6 +34,10 @@ static bool sets_option(const struct queued_command *command, const char *name) 
     return false;
 }
 
+bool command_reach_sets_password(const struct queued_command *command) {
+    return is_config_set(command) && sets_option(command, "requirepass");
+}
+
 bool command_reach_commits(const struct cluster *cluster, const struct queued_command *command) {
     if ((command->command->command->rules & RULE_CHANGES_CONFIG) == 0) {
         return false;

@@ -46,6 +46,8 @@ const struct fanout_kind *command_reach_extension(const struct queued_command *c
 bool command_reach_shows_section(const struct queued_command *command, const char *section,
                                  bool is_default);
 
+/* Whether the command is a CONFIG SET that names requirepass. */
+bool command_reach_sets_password(const struct queued_command *command);
 /* Whether the command commits overrides at the standalone port, given cluster-shared-config. */
 bool command_reach_commits(const struct cluster *cluster, const struct queued_command *command);
 /* Whether such a command needs only the entry node, because it sets no credentials as well. */

@@ -16,6 +16,7 @@
 enum stage {
     STAGE_ASKED = 1 << 0,  /* the questions have been sent since the last pause */
     STAGE_SECOND = 1 << 1, /* the second round has begun */
+    STAGE_LINKED = 1 << 2, /* CONFIG SET is past open_links() */
 };
 
 /* ---- rounds ---- */
@@ -37,7 +38,7 @@ static bool may_come(const struct fanout *fanout, const struct question *questio
 static bool run_round(struct fanout *fanout, const struct queued_command *command) {
     unsigned mode = fanout->questions[0].is_for_shard ? TUNNEL_ANY_PRIMARY : TUNNEL_ANY_NODE;
     if (fanout->kind == &fanout_config_set && (fanout->stage & STAGE_SECOND) == 0) {
-        mode |= TUNNEL_COMMITS;
+        mode |= (fanout->stage & STAGE_LINKED) != 0 ? TUNNEL_COMMITS : TUNNEL_TRUSTED;
     }
     if ((fanout->stage & STAGE_ASKED) == 0 && fanout_ask(fanout, command, mode)) {
         fanout->stage |= STAGE_ASKED;
@@ -150,12 +151,51 @@ static void nodes_step(struct fanout *fanout) {
     }
 }
 
+/* Takes one step of a round of PING, which opens the links to the other nodes. Without a cluster
+ * secret, a link that is dialled after the entry node's change would send a password that the other
+ * node does not have yet. Returns true once all nodes that have not failed have answered. Ends the
+ * request if one of them cannot. */
+static bool open_links(struct fanout *fanout) {
+    struct span name = span_of_string("ping");
+    const struct queued_command ping = {
+        .command = command_table_named(fanout->connection->home->node->commands, name),
+        .args = &name,
+        .args_count = 1};
+    if (fanout->questions_count == 0) {
+        fanout_add_other_nodes(fanout);
+    }
+    if (fanout->questions_count > 0 && !run_round(fanout, &ping)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < fanout->questions_count; i++) {
+        if (may_come(fanout, &fanout->questions[i])) {
+            struct buffer text = BUFFER_EMPTY;
+            fanout_describe(fanout, &fanout->questions[i], &text);
+            reply_error_format(fanout_reply(fanout),
+                               "ERR The password was not changed, because it would not reach every "
+                               "node. Use tarn-cluster config set, or each node's main port. "
+                               "Cannot reach %.*s",
+                               (int)text.length, text.bytes);
+            buffer_free(&text);
+            fanout_end(fanout);
+            return false;
+        }
+    }
+    fanout_clear(fanout);
+    return true;
+}
+
 /* The other nodes get only the options that all nodes share, and that the entry node has not
  * committed as overrides. */
 static void config_set_step(struct fanout *fanout) {
     const struct cluster *cluster = fanout->connection->home->node->cluster;
     const unsigned sent = OPTION_CREDENTIAL | (cluster->shares_config ? 0 : OPTION_SHARED);
     const struct queued_command all = fanout_command(fanout);
+    if ((fanout->stage & STAGE_LINKED) == 0 && command_reach_sets_password(&all) &&
+        !open_links(fanout)) {
+        return;
+    }
+    fanout->stage |= STAGE_LINKED;
     struct queued_command shared = {
         .command = all.command,
         .args = memory_copy(all.args, all.args_count * sizeof(struct span)),
