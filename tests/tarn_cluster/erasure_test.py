@@ -155,6 +155,9 @@ class Erasure(Directory):
 
         server = start()
         self.assertEqual(window(), 6)       # A new directory has no history to lose.
+        check = subprocess.run([TARN, "--check-config", config, "--dir", self.top], capture_output=True, text=True, check=True)
+        for text in server.warnings, check.stdout:
+            self.assertRegex(text, "'undo-window' has no unit, so it means 6 seconds. Startup ignores .* 6h for hours")
         server.link.config_set("undo-window", "2h")
         for name in "undo-window", "undo-window-size", "log-size-max", "divergence-size-max":
             self.assertRaisesRegex(redis.ResponseError, "a unit", server.link.config_set, name, 24)

@@ -43,7 +43,7 @@ class Plans(unittest.TestCase):
 
     def test_a_limit_below_current_use_is_named(self) -> None:
         use = {"mem_clients_normal": 5 * MIB, "connected_clients": 50, "client_recent_max_input_buffer": 2 * MIB,
-               "client_recent_max_output_buffer": 2 * MIB, "tarn_log_size": 8 * MIB}
+               "client_recent_max_output_buffer": 2 * MIB, "tarn_log_size": 6 * MIB, "tarn_undo_disk_bytes": 2 * MIB}
         for name, low, enough, text in (
                 ("maxmemory-clients", "4MB", "6mb", "on a:1, b:1, maxmemory-clients will allow 4.0 MiB .* they use 5.0 MiB"),
                 ("maxmemory-clients", "4%", "6%", "allow 4.0 MiB"), ("maxmemory-clients", "1kb", "0", "allow 128 KiB"),
@@ -51,6 +51,7 @@ class Plans(unittest.TestCase):
                 ("client-query-buffer-limit", "1mb", "3mb", "recently needed 2.0 MiB"),
                 ("client-output-buffer-limit", "pubsub 0 0 0 NORMAL 1mb 0 0", "normal 3mb 0 0", "1.0 MiB for normal"),
                 ("client-output-buffer-limit", "pubsub 32 8 60", "pubsub 1mb 0 0", "32 B for pubsub"),
+                ("undo-window-size", "1mb", "3mb", "already uses 2.0 MiB. Older history will be deleted"),
                 ("log-size-max", "7mb", "9mb", "already uses 8.0 MiB")):
             self.assertRegex(risks({name: low}, **use), text)
             for harmless in enough, "many", "", "-1":
@@ -60,6 +61,7 @@ class Plans(unittest.TestCase):
     def test_a_size_without_a_unit_is_named_once(self) -> None:
         self.assertRegex(risks({"maxmemory-clients": "20"}), r"^[^\n]* 20 bytes. Did you mean 20% or 20mb\?\n.*is the minimum.*$")
         self.assertIn("maxmemory 512 means 512 bytes. Did you mean 512mb?", risks({"maxmemory": "512"}))
+        self.assertIn("20480 bytes. Did you mean 20480mb?", risks({"undo-window-size": "20480"}))
         self.assertEqual(risks({"maxmemory": str(200 * MIB)}), "")
 
     def test_a_shorter_undo_window_is_named(self) -> None:

@@ -16,7 +16,7 @@ from .node import Node, named
 CLIENTS_OPTION = "maxmemory-clients"
 CLIENT_MEMORY_MIN = 128 << 10       # as in client_memory_limit(), src/node/worker/connection/client_eviction.c
 WAL_BYTES_MIN = 1 << 20             # a lower log-size-max acts as this
-PERCENT_OPTIONS = ("maxmemory", CLIENTS_OPTION, "log-size-max")     # take a size or a percentage
+PERCENT_OPTIONS = ("maxmemory", CLIENTS_OPTION, "log-size-max", "undo-window-size")     # take a size or a percentage
 PLAUSIBLE_BYTES_MIN = 100_000       # a smaller size without a unit is probably a typing error
 SECONDS_OF_UNIT = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
@@ -100,9 +100,13 @@ def _of_wal(node: Node, options: Options) -> Iterator[str]:
 
 
 def _of_undo_window(node: Node, options: Options) -> Iterator[str]:
-    """Describes the history that a shorter window deletes."""
+    """Describes the history that a shorter or smaller window deletes."""
     match = re.fullmatch("([0-9]+)([smhd]?)", options.get("undo-window", "").lower())
     before = node.number("tarn_undo_window_seconds")
     if match and node.number("aof_enabled") and (after := int(match[1]) * SECONDS_OF_UNIT[match[2]]) < before:
         yield (f"undo-window will shrink from {before} to {after} seconds. Older point-in-time recovery history will be "
                "deleted, and raising the value does not bring it back")
+    limit, used = parse_size(options.get("undo-window-size", "")), node.number("tarn_undo_disk_bytes")
+    if limit and limit < used:
+        yield (f"undo-window-size will be {size_text(limit)}, but point-in-time recovery already uses {size_text(used)}. "
+               "Older history will be deleted")

@@ -101,6 +101,21 @@ static bool remote_peers_check(struct loading *loading) {
     return is_valid;
 }
 
+/* Warns of a retention period that probably lacks its unit. */
+static void note_missing_unit(struct loading *loading, const struct config_entry *entry) {
+    const long long number = *(const int64_t *)entry->place;
+    struct buffer text = BUFFER_EMPTY;
+    buffer_format(&text,
+                  "has no unit, so it means %lld seconds. Startup ignores such a value if the data "
+                  "directory has a longer period. Write %llds for seconds, %lldm for minutes, "
+                  "%lldh for hours or %lldd for days",
+                  number, number, number, number, number);
+    buffer_append_byte(&text, '\0');
+    loading_note(loading, CONFIG_WARNING "The option", span_of_string(entry->row->name),
+                 text.bytes);
+    buffer_free(&text);
+}
+
 /* Loads the file, standard input and the arguments, and checks options that depend on others. */
 static bool sources_load(struct loading *loading, size_t first, bool reads_standard_input) {
     struct config *config = loading->config;
@@ -127,6 +142,9 @@ static bool sources_load(struct loading *loading, size_t first, bool reads_stand
         struct config_entry *entry = &config->entries[i];
         buffer_clear(&entry->source_text);
         option_format(entry->row, entry->place, &entry->source_text);
+        if (entry->lacks_unit) {
+            note_missing_unit(loading, entry);
+        }
     }
     return true;
 }
