@@ -41,6 +41,11 @@ class Erasure(Directory):
         (self.dir / name).mkdir(exist_ok=True)
         return self.start(TARN, "--dir", str(self.dir / name), *SHORT, *options, name=name)
 
+    def follow(self, replica: Process, name: str) -> None:
+        """Returns when the server has synced from the one with this name."""
+        replica.link.replicaof("127.0.0.1", self.ports[name])
+        wait_until("the replica has synced", lambda: replica.link.info("replication")["master_link_status"] == "up")
+
     def test_deleted_values_leave_every_file_of_a_quiet_server(self) -> None:
         options = {"primary": (), "restarted": (), "direct": ("--log-direct", "yes", "--log-segment-size", "1mb"),
                    "manual": (*AOF, *NO_SAVE), "cache": (*NO_AOF, "--save", "3600 1"), "switched": (), "expired": (),
@@ -67,6 +72,28 @@ class Erasure(Directory):
             self.assertLessEqual(count_snapshots(server), 3, name)
             server.kill()
             self.assertEqual(self.start_in(name, *options.get(name, ())).link.strlen("{a}stays"), 10000, name)
+
+    def test_deleted_values_leave_after_a_failover_but_divergent_writes_stay(self) -> None:
+        servers = {name: self.start_in(name) for name in ("old", "new", "sibling", "isolated", "promoted")}
+        for name, primary in ("new", "old"), ("sibling", "old"), ("promoted", "isolated"):
+            servers[primary].link.set("common", 1)      # An empty WAL would count as unrelated.
+            self.follow(servers[name], primary)
+        servers["promoted"].link.replicaof("NO", "ONE")
+        servers["isolated"].link.set("lost", "divergent")
+        servers["new"].link.replicaof("NO", "ONE")
+        for name in "sibling", "old":
+            self.follow(servers[name], "new")
+        for name in "new", "promoted":
+            servers[name].link.set("secret", SECRET)
+            servers[name].link.delete("secret")
+        self.assertEqual(servers["new"].link.wait(2, 0), 2)
+        servers["promoted"].stop()
+        servers["promoted"] = self.start_in("promoted")
+        with suppress(AssertionError):
+            wait_until("no file has the value", lambda: time.sleep(0.5) or not files_with_secret(self.dir))
+        self.assertEqual(files_with_secret(self.dir), [])
+        self.follow(servers["isolated"], "promoted")
+        self.assertTrue(any(b"divergent" in path.read_bytes() for path in self.dir.glob("isolated/divergence/*")))
 
     def test_deleted_values_leave_a_server_that_never_runs_for_a_whole_window(self) -> None:
         options = {"stopped": (), "killed": (), "manual": (*AOF, *NO_SAVE)}

@@ -36,6 +36,13 @@ enum replication_role replication_role(struct replication *replication) {
 void replication_set_role(struct replication *replication, enum replication_role role) {
     mutex_lock(&replication->mutex);
     replication->role = role;
+    replication->has_synced = false;
+    mutex_unlock(&replication->mutex);
+}
+
+void replication_mark_synced(struct replication *replication) {
+    mutex_lock(&replication->mutex);
+    replication->has_synced = replication->role == REPLICATION_REPLICA;
     mutex_unlock(&replication->mutex);
 }
 
@@ -327,6 +334,53 @@ void replication_absent_remove(struct replication *replication,
                                const unsigned char node_id[MESSAGE_NODE_ID_BYTES]) {
     mutex_lock(&replication->mutex);
     absent_forget(replication, node_id);
+    mutex_unlock(&replication->mutex);
+}
+
+/* Whether the entry stands for a promotion of this node, and not for a replica. */
+static bool is_fork(const struct replication *replication,
+                    const struct replication_absent *absent) {
+    ASSERT_HELD(&replication->mutex);
+    const struct lineage *lineage = &replication->lineage;
+    for (size_t i = 0; i < lineage->count; i++) {
+        if (memcmp(lineage->parts[i].history.id, absent->node_id, sizeof(absent->node_id)) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether the topology shows that the replica does not belong to this node's shard. */
+static bool has_left(const struct replication *replication,
+                     const struct replication_absent *absent) {
+    ASSERT_HELD(&replication->mutex);
+    const struct map *map = replication->topology;
+    const uint16_t me = map == nullptr ? MAP_NOBODY : map_find(map, replication->cluster_id);
+    if (me == MAP_NOBODY) {
+        return false;
+    }
+    const uint16_t node = map_find(map, absent->node_id);
+    return node == MAP_NOBODY || map->nodes[node].shard != map->nodes[me].shard;
+}
+
+void replication_absent_release(struct replication *replication, uint64_t passed, bool is_cluster) {
+    mutex_lock(&replication->mutex);
+    const struct map *map = replication->topology;
+    /* A lost site may return after many hours, with acknowledged writes to replay. */
+    const bool keeps_forks = map == nullptr ? is_cluster : map->sites.generation.number > 0;
+    for (uint32_t i = replication->absent_count; i > 0; i--) {
+        struct replication_absent *absent = &replication->absent[i - 1];
+        if (absent->position >= passed) {
+            continue;
+        }
+        if (is_fork(replication, absent)) {
+            if (!keeps_forks || replication->has_synced) {
+                absent_take_out(replication, i - 1);
+            }
+        } else if (replication->has_synced || has_left(replication, absent)) {
+            absent->position = passed; /* After a restart it was 0, and the replica may be ahead. */
+        }
+    }
     mutex_unlock(&replication->mutex);
 }
 

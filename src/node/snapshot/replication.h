@@ -76,6 +76,7 @@ struct replication_absent {
 struct replication {
     struct mutex mutex;
     enum replication_role role;
+    bool has_synced; /* this replica has synced since it became one, so its primary has its WAL */
     struct lineage lineage;
     uint64_t lineage_changes; /* so far */
     struct replication_settings settings;
@@ -120,6 +121,8 @@ void replication_destroy(struct replication *replication);
 
 enum replication_role replication_role(struct replication *replication);
 void replication_set_role(struct replication *replication, enum replication_role role);
+/* Records that the link to the primary is up. Any divergent writes have been saved by then. */
+void replication_mark_synced(struct replication *replication);
 
 /* What the node says of itself on its links. */
 void replication_name(struct replication *replication, unsigned char id[MESSAGE_NODE_ID_BYTES]);
@@ -213,6 +216,10 @@ void replication_absent_add(struct replication *replication,
 /* It is back: its link says from now on what it needs. */
 void replication_absent_remove(struct replication *replication,
                                const unsigned char node_id[MESSAGE_NODE_ID_BYTES]);
+/* Releases the WAL before PASSED, so that its deleted values can be erased. A primary still keeps
+ * that WAL for a disconnected replica: if the replica was promoted, the WAL has the divergent
+ * writes. In a cluster, this requires a topology. */
+void replication_absent_release(struct replication *replication, uint64_t passed, bool is_cluster);
 
 /* Who may come after a restart: those that are away, then those that are linked, with 0 for their
  * position and since_ms. Answers how many. */

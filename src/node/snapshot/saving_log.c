@@ -290,6 +290,8 @@ void saving_log_trim(struct saving *saving) {
         .snapshot = saving->step.kept_from,
         .backlog_min = saving_undo_passed(saving),
     };
+    replication_absent_release(saving->server->replication, retention.backlog_min,
+                               saving->server->options->cluster.enabled);
     struct oplog_segment *segments = retention_fill(&retention, saving, saving->log);
     retention.is_short = saving_disk_is_short(saving);
     retention.connected_min = saving_disk_connected_min(saving, retention.end);

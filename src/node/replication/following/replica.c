@@ -369,7 +369,8 @@ static void part_from_primary(struct replica *replica) {
 /* The primary that was may come back with what it wrote alone, and others with their logs; what was
  * cut off there is compared with what has been written here since. So the log is kept from the fork
  * on, as for a replica that is away: under the name of the history that was left. No returning
- * replica ends this retention, because divergent writes are replayed only after that return. */
+ * replica ends this retention, because divergent writes are replayed only after that return.
+ * Erasure does: see replication_absent_release(). */
 static void expect_others(struct server *server, const struct history_origin *fork) {
     struct saving *saving = atomic_load(&server->saving);
     struct replication_absent others = {.position = fork->begin, .since_ms = clock_wall_ms()};
@@ -600,6 +601,7 @@ void replica_mark_connected(struct replica *replica, int64_t now_ms) {
     }
     replica->attempts.up_since_ms = now_ms;
     replica->state = REPLICA_CONNECTED;
+    replication_mark_synced(replica->server->replication);
     node_set_flag(&replica->server->node, NODE_IS_CUT_OFF, false);
 }
 
