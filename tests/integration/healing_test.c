@@ -6,6 +6,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <unistd.h>
 
 #define KEYS 2000
 /* Slots are compared in their order: what flips is compared soon, yet not first. */
@@ -202,6 +203,31 @@ START_TEST(what_may_have_been_right_is_kept_and_can_be_replayed) {
     EXPECT(primary, "value", command);
     expect_same(primary, replica);
     free(output);
+    redisFree(primary);
+    redisFree(replica);
+    server_stop(&one);
+    server_stop(&two);
+}
+END_TEST
+
+START_TEST(a_replica_without_persistence_saves_no_copy_of_a_healed_slot) {
+    struct server one = start(workers[_i]);
+    struct server two = server_start(workers[1 - _i], debug, "--appendonly no --save", NULL);
+    redisContext *primary = server_connect(&one);
+    redisContext *replica = server_connect(&two);
+    char key[32];
+    char text[1024];
+    snprintf(text, sizeof(text), "SET %s value", soon("mine", key));
+    EXPECT(primary, "+OK", text);
+    follow(replica, one.port);
+    wait_for_link(replica, true);
+    expect_same(primary, replica);
+    flip(primary, key);
+    EXPECT(primary, "+OK", "CONFIG SET digest-check-period 1");
+    wait_for(replica, "tarn_slots_healed", 1, false);
+    expect_same(primary, replica);
+    snprintf(text, sizeof(text), "%s/divergence", two.folder);
+    ck_assert_int_ne(access(text, F_OK), 0);
     redisFree(primary);
     redisFree(replica);
     server_stop(&one);
@@ -425,6 +451,7 @@ int main(void) {
         a_bit_that_flips_in_a_replica_is_found_told_of_and_healed_while_it_serves,
         a_bit_that_flips_in_a_primary_is_healed_from_the_copies_that_agree,
         what_may_have_been_right_is_kept_and_can_be_replayed,
+        a_replica_without_persistence_saves_no_copy_of_a_healed_slot,
         a_slot_that_is_too_large_to_be_kept_aside_is_healed_too,
         lists_sets_and_sorted_sets_are_healed_too,
         what_flips_in_a_chain_of_replicas_is_healed_in_all_of_them,

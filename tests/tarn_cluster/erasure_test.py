@@ -95,6 +95,27 @@ class Erasure(Directory):
         self.follow(servers["isolated"], "promoted")
         self.assertTrue(any(b"divergent" in path.read_bytes() for path in self.dir.glob("isolated/divergence/*")))
 
+    def test_a_demoted_cache_stores_nothing(self) -> None:
+        old, new = self.start_in("old", *NO_SAVE), self.start_in("new", *NO_SAVE)
+        self.follow(new, "old")
+        old.link.set("stays", 1)
+        self.assertEqual(old.link.wait(1, 0), 1)
+        new.link.replicaof("NO", "ONE")
+        old.link.set("secret", SECRET)
+        self.follow(old, "new")
+        self.assertEqual(old.link.keys(), ["stays"])
+        self.assertEqual(os.listdir(self.dir / "old"), [])
+        self.assertIn("Discarded 1 log records", old.warnings)
+
+    def test_bgrewriteaof_does_not_bring_back_keys_that_a_cache_has_deleted(self) -> None:
+        server = self.start(TARN, *NO_SAVE)
+        server.link.set("secret", SECRET)
+        server.link.bgrewriteaof()
+        wait_until("no rewrite runs", lambda: not server.link.info("persistence")["aof_rewrite_in_progress"])
+        server.link.delete("secret")
+        server.stop()
+        self.assertEqual(self.keys(TARN, *NO_SAVE), [])
+
     def test_deleted_values_leave_a_server_that_never_runs_for_a_whole_window(self) -> None:
         options = {"stopped": (), "killed": (), "manual": (*AOF, *NO_SAVE)}
 

@@ -368,6 +368,14 @@ static bool changes_data(const struct divergence_plan *plan, const struct oplog_
     return plan->changes_data == NULL || plan->changes_data(frame);
 }
 
+static bool frame_kept(void *context, const struct history *history,
+                       const struct oplog_frame *frame) {
+    struct saver *saver = context;
+    saver->saved->frames++;
+    saver->saved->bytes += frame->content.length;
+    return saver->plan->frame == NULL || saver->plan->frame(saver->plan->context, history, frame);
+}
+
 /* All frames of the log from the reader's place on. */
 static enum oplog_status frames_save(struct saver *saver, struct oplog_reader *reader) {
     struct oplog_frame frame;
@@ -375,6 +383,12 @@ static enum oplog_status frames_save(struct saver *saver, struct oplog_reader *r
     int status = 0;
     while (status == 0 && (read = oplog_reader_next(reader, &frame)) == OPLOG_READ_FRAME) {
         const struct history *history = oplog_reader_history(reader);
+        if (saver->plan->kept == nullptr) {
+            if (!frame_kept(saver, history, &frame)) {
+                return OPLOG_STOPPED;
+            }
+            continue;
+        }
         if (saver->file != NULL && !history_equal(&saver->header.history, history)) {
             status = file_finish(saver);
         }
@@ -424,14 +438,6 @@ static enum oplog_status log_save(struct saver *saver) {
     enum oplog_status answer = frames_save(saver, reader);
     oplog_reader_close(reader);
     return answer;
-}
-
-static bool frame_kept(void *context, const struct history *history,
-                       const struct oplog_frame *frame) {
-    struct saver *saver = context;
-    saver->saved->frames++;
-    saver->saved->bytes += frame->content.length;
-    return saver->plan->frame == NULL || saver->plan->frame(saver->plan->context, history, frame);
 }
 
 static enum oplog_status read_back(struct saver *saver) {
@@ -497,7 +503,7 @@ static enum oplog_status limit_keep(struct saver *saver) {
     struct divergence_saved *saved = saver->saved;
     struct divergence_trimmed trimmed = {.report = BUFFER_EMPTY};
     int status = 0;
-    if (saver->plan->bytes_max != 0) {
+    if (saver->plan->kept != nullptr && saver->plan->bytes_max != 0) {
         status = oldest_remove(saver->plan->kept, saver->plan->bytes_max, saver, &trimmed);
         saved->files_removed = trimmed.files_removed;
         saved->bytes_removed = trimmed.bytes_removed;

@@ -1,5 +1,6 @@
 /* SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE. All of them ask the saving thread; SAVE waits for it, while
  * other clients go on. */
+#include "base/logger.h"
 #include "node/config/parts.h"
 #include "node/snapshot/saving.h"
 #include "node/worker/request/blocked.h"
@@ -89,7 +90,8 @@ static void bgsave_command(struct session *session) {
                  waits || in_exec ? "Background saving scheduled" : "Background saving started");
 }
 
-/* A snapshot is what lets the log's old segments go. */
+/* A snapshot is what lets the log's old segments go. With persistence off, nothing is written:
+ * startup would load the snapshot, whereas Redis ignores the AOF that it writes in this case. */
 static void bgrewriteaof_command(struct session *session) {
     struct saving *saving = saving_of(session);
     enum saving_job job = saving_running_job(saving);
@@ -100,7 +102,12 @@ static void bgrewriteaof_command(struct session *session) {
     }
     bool waits =
         saving_is_running(saving) || (session->connection->flags & CONNECTION_IN_GROUP) != 0;
-    saving_request(saving, SAVING_REWRITE);
+    const struct server_options *options = &session_server(session)->options->server;
+    if (options->appendonly || options_have_save_rules(options)) {
+        saving_request(saving, SAVING_REWRITE);
+    } else {
+        log_notice("BGREWRITEAOF writes no file, because appendonly and the save rules are off.");
+    }
     reply_status(session->reply, waits ? "Background append only file rewriting scheduled"
                                        : "Background append only file rewriting started");
 }

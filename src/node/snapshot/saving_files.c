@@ -235,6 +235,11 @@ struct saving_losses saving_files_losses(struct saving *saving) {
     return losses;
 }
 
+bool saving_files_are_expected(struct saving *saving) {
+    return atomic_load(&node_state(&saving->server->node)->log_gates) ||
+           atomic_load(&saving->files.has_save_rules);
+}
+
 bool saving_files_rely_on_snapshots(struct saving *saving) {
     if (saving == NULL || atomic_load(&node_state(&saving->server->node)->log_gates)) {
         return false;

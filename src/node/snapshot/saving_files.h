@@ -21,6 +21,9 @@ struct saving_losses saving_files_losses(struct saving *saving);
 /* Before shutdown: checks again, and returns whether a final snapshot must replace deleted files.
  * Waits for at most a second. SAVING may be NULL. */
 bool saving_files_need_snapshot(struct saving *saving);
+/* Whether the node has a WAL on disk or save rules. Other nodes store data only when a command asks
+ * for that. Any thread. */
+[[nodiscard]] bool saving_files_are_expected(struct saving *saving);
 /* Whether the node has save rules, but no WAL on disk. Any thread; SAVING may be NULL. */
 bool saving_files_rely_on_snapshots(struct saving *saving);
 

@@ -12,7 +12,7 @@
  *
  * A replica that came from another shard does not save its log while the primary there has it. Nor
  * does a node whose shard has given all slots away, or a single server whose data is in a rescue
- * snapshot or that has none.
+ * snapshot or that has none. A node with persistence off only finds out which slots have diverged.
  *
  * A crash in between is one of two things at the next start: a base with its log, shorter or not,
  * or a log without its base, which is put away, and all is copied again.
@@ -33,6 +33,7 @@
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/log_place.h"
 #include "node/snapshot/replication.h"
+#include "node/snapshot/saving_files.h"
 #include "node/snapshot/saving_rescue.h"
 #include "node/snapshot/sync_marker.h"
 #include "node/worker/connection/gate.h"
@@ -101,6 +102,21 @@ static bool frame_changes_data(const struct oplog_frame *frame) {
     return status != EFFECT_READ_END;
 }
 
+/* Whether divergent writes go into files. The WAL is detached while they are saved. */
+static bool keeps_loss(struct saving *saving) {
+    return saving->log_kind == SAVING_LOG_KEPT || saving_files_are_expected(saving);
+}
+
+/* Logs writes that were not saved. They do not count in the metrics, which call for a replay. */
+static void discard_loss(struct saving_change *change) {
+    if (change->effects > 0) {
+        log_warning("Discarded %llu log records that the primary does not have. They were not "
+                    "saved, because appendonly and the save rules are off.",
+                    (unsigned long long)change->effects);
+    }
+    change->effects = 0;
+}
+
 /* Writes a summary of the divergent writes to the server log. */
 static void tell_loss(const struct saving *saving, const struct saving_change *change,
                       const struct divergence_saved *saved) {
@@ -143,19 +159,20 @@ static uint64_t start_without_window(struct saving *saving) {
 /* Saves the WAL from the position on in divergence files. If the WAL has nothing in common with the
  * primary's, this omits the undo window, which may fill a large part of the disk. */
 static bool save_loss(struct saving *saving, struct saving_change *change, uint64_t position) {
+    const bool has_files = keeps_loss(saving);
+    const struct disk_name name = disk_name(&saving->home, SAVING_DIVERGENCE);
     struct disk kept;
-    int error =
-        disk_make_inside(&kept, &saving->home, disk_name(&saving->home, SAVING_DIVERGENCE).text);
+    const int error = has_files ? disk_make_inside(&kept, &saving->home, name.text) : 0;
     if (error != 0) {
-        buffer_format(&change->report, "cannot open the directory %s: %s",
-                      disk_name(&saving->home, SAVING_DIVERGENCE).text, strerror(-error));
+        buffer_format(&change->report, "cannot open the directory %s: %s", name.text,
+                      strerror(-error));
         return false;
     }
     const uint64_t from = position == 0 ? start_without_window(saving) : position;
     struct loss loss = {.change = change};
     struct divergence_plan plan = {
         .log = saving->log_folder,
-        .kept = &kept,
+        .kept = has_files ? &kept : nullptr,
         .position = log_cut_save_from(saving->log_folder, from),
         .bytes_max = (uint64_t)saving_options(saving)->divergence_size_max,
         .frame = frame_is_lost,
@@ -170,13 +187,18 @@ static bool save_loss(struct saving *saving, struct saving_change *change, uint6
         change->keys = keys < change->effects ? keys : change->effects;
         change->is_unlisted = saved.from > position && saving->end > position;
         change->slots = change->is_unlisted ? SLOTS : slot_set_count(&change->touched);
+        if (!has_files) {
+            discard_loss(change);
+        }
         tell_loss(saving, change, &saved);
     } else {
         buffer_append_span(&change->report, buffer_span(&saved.report));
     }
     distinct_free(&loss.keys);
     divergence_saved_free(&saved);
-    disk_close(&kept);
+    if (has_files) {
+        disk_close(&kept);
+    }
     return is_done;
 }
 

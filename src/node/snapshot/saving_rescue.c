@@ -10,6 +10,7 @@
 #include "base/protocol/info_fields.h"
 #include "core/store/index_catalog.h"
 #include "node/snapshot/replication.h"
+#include "node/snapshot/saving_files.h"
 #include "node/snapshot/saving_parts.h"
 #include "node/worker/state/cluster.h"
 
@@ -75,8 +76,7 @@ static bool follow_step(struct saving *saving, enum rescue_step step, struct buf
 
 bool saving_rescue_permits_sync(struct saving *saving, const struct lineage_part *discarded,
                                 struct buffer *report) {
-    const bool is_persistent = atomic_load(&node_state(&saving->server->node)->log_gates) ||
-                               atomic_load(&saving->files.has_save_rules);
+    const bool is_persistent = saving_files_are_expected(saving);
     struct rescue *state = &saving->rescue.state;
     mutex_lock(&saving->mutex);
     enum rescue_step step = state->is_running ? RESCUE_WAIT : RESCUE_DONE;

@@ -7,6 +7,7 @@
 #include "node/config/data_folder.h"
 #include "node/replication/feeding/replica_links.h"
 #include "node/snapshot/replication.h"
+#include "node/snapshot/saving_files.h"
 #include "node/worker/slots/applying.h"
 
 #include <limits.h>
@@ -85,7 +86,8 @@ void replica_heal_kept(void *context, struct applying_kept *kept) {
 /* ---- healing ---- */
 
 bool replica_heal_begin(struct replica *replica, const struct slot_set *slots, bool is_outvoted) {
-    if (!is_outvoted) {
+    struct saving *saving = atomic_load(&replica->server->saving);
+    if (!is_outvoted && saving != nullptr && saving_files_are_expected(saving)) {
         applying_keep(node_state(&replica->server->node)->applying, slots);
     }
     return heal_step_begin(&replica->heal, slots);
