@@ -14,6 +14,8 @@ from machines import PORT, Machine
 from session import Session
 
 BYTES_PER_SHARD = 12 * MIB
+# A server refuses to start with a limit below its overhead, which used_memory omits in a sanitizer's build.
+STARTUP_BYTES_MIN = 8 * MIB
 # The value that the operator fills in when advice says to raise maxmemory.
 AMPLE_MEMORY = "256mb"
 
@@ -36,6 +38,7 @@ class Shortage:
 
     def configure(self, machine: Machine, limit_bytes: int) -> None:
         """Sets maxmemory in the machine's file."""
+        limit_bytes = max(limit_bytes, STARTUP_BYTES_MIN)
         self.deployment.note(f"maxmemory {limit_bytes / MIB:.1f} MiB at {machine}")
         self.deployment.edit([machine], lines=(*machine.settings.lines, f"maxmemory {limit_bytes}"))
 
