@@ -205,6 +205,35 @@ START_TEST(failover_holds_writes_until_it_is_aborted_or_the_time_is_over) {
 }
 END_TEST
 
+START_TEST(failover_and_client_pause_do_not_end_each_other) {
+    struct pair pair = pair_start(server_worker_options[_i], "--workers 1");
+    redisContext *writer = server_connect(&pair.primary);
+    server_pause(&pair.second);
+    EXPECT(pair.client, "+OK", "SET key 1");
+    EXPECT(pair.client, "+OK", "CLIENT PAUSE 600000 WRITE");
+    EXPECT(pair.client, "+OK", "FAILOVER");
+    EXPECT(pair.client, "+OK", "CLIENT UNPAUSE");
+    client_send(writer, "SET key 2");
+    expect_quiet(writer);
+    EXPECT(pair.client, "+OK", "FAILOVER ABORT");
+    EXPECT_NEXT(writer, "+OK");
+
+    /* A pause of all commands that has expired does not make the failover hold reads. */
+    EXPECT(pair.client, "+OK", "CLIENT PAUSE 1 ALL");
+    EXPECT(pair.client, "+OK", "FAILOVER");
+    EXPECT(pair.client, "2", "GET key");
+    EXPECT(pair.client, "+OK", "CLIENT PAUSE 600000 WRITE");
+    EXPECT(pair.client, "+OK", "FAILOVER ABORT");
+    client_send(writer, "SET key 3");
+    expect_quiet(writer);
+    EXPECT(pair.client, "+OK", "CLIENT UNPAUSE");
+    EXPECT_NEXT(writer, "+OK");
+    server_resume(&pair.second);
+    redisFree(writer);
+    pair_stop(&pair);
+}
+END_TEST
+
 START_TEST(forced_failover_goes_on_with_a_target_that_answers_late) {
     struct pair pair = pair_start(server_worker_options[_i], "--workers 1");
     server_pause(&pair.second);
@@ -383,6 +412,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         failover_holds_writes_until_it_is_aborted_or_the_time_is_over,
+        failover_and_client_pause_do_not_end_each_other,
         forced_failover_goes_on_with_a_target_that_answers_late,
         failover_works_as_soon_as_the_replica_says_that_its_link_is_up,
         shutdown_waits_for_replicas_unless_told_otherwise,

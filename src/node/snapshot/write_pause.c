@@ -12,15 +12,8 @@ void write_pause_begin(struct write_pause *pause) {
         return;
     }
     progress_await_begin(node);
-    pause->mode = atomic_load(&node_state(node)->pause_mode);
-    pause->until_ms = atomic_load(&node_state(node)->pause_until_ms);
-    if (pause->mode == PAUSE_NONE) {
-        atomic_store(&node_state_writable(node)->pause_mode, PAUSE_WRITE);
-    }
-    atomic_store(&node_state_writable(node)->pause_until_ms, INT64_MAX);
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        node->workers[i]->is_paused = true;
-    }
+    node_state_writable(node)->has_own_pause = true;
+    node_apply_pauses(node);
 }
 
 /* A CLIENT PAUSE goes on, if it was on: each worker sees when its time is over. */
@@ -32,11 +25,10 @@ void write_pause_end(struct write_pause *pause) {
         return;
     }
     progress_await_end(node);
-    atomic_store(&node_state_writable(node)->pause_mode, pause->mode);
-    atomic_store(&node_state_writable(node)->pause_until_ms, pause->until_ms);
+    node_state_writable(node)->has_own_pause = false;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         worker_end_pause(node->workers[i]);
-        node->workers[i]->is_paused = pause->mode != PAUSE_NONE;
         loop_wake(node->workers[i]->loop);
     }
+    node_apply_pauses(node);
 }

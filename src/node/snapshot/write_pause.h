@@ -1,6 +1,6 @@
 /* Write pause: the server itself holds its clients' writes, as CLIENT PAUSE WRITE does: nothing is
- * changed, nor does anything expire, until the last holder lets go. A CLIENT PAUSE that is on goes
- * on behind it. Who holds writes waits for what replicas report of those before: it is read at
+ * changed, nor does anything expire, until the last holder lets go. CLIENT PAUSE and UNPAUSE are
+ * independent of it. Who holds writes waits for what replicas report of those before: it is read at
  * once.
  *
  * Thread: all functions under a stop of all workers.
@@ -15,8 +15,6 @@ struct node;
 struct write_pause {
     struct node *node;
     uint32_t holders;
-    int mode; /* what there was before: enum pause_mode */
-    int64_t until_ms;
 };
 
 void write_pause_begin(struct write_pause *pause);

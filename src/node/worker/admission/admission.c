@@ -567,13 +567,12 @@ static enum admission for_entry_pause(const struct applicant *applicant) {
 }
 
 /* Whether a pause holds a step of a transaction that has its slot locks. A pause of the whole
- * cluster does not, or it would leave transactions half committed. The server's own pause, which
- * has no end time, needs a WAL that stands still. */
+ * cluster does not, or it would leave transactions half committed. The server's own pause needs a
+ * WAL that stands still. */
 static bool is_step_suspended(const struct applicant *applicant) {
     const struct worker *worker = applicant->worker;
     const struct node_state *state = node_state(worker->node);
-    return worker->is_paused &&
-           (!state->pause_covers_cluster || atomic_load(&state->pause_until_ms) == INT64_MAX) &&
+    return worker->is_paused && (state->has_own_pause || !state->client_pause.covers_cluster) &&
            (is_suspended(worker, applicant->connection, applicant->request) ||
             remote_step_of(applicant->connection).writes_records);
 }

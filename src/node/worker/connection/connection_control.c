@@ -1,6 +1,8 @@
 #include "node/worker/connection/connection_control.h"
 
+#include "base/io/clock.h"
 #include "base/io/tls/tls_transport.h"
+#include "base/units.h"
 #include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/quorum_gate.h"
@@ -64,6 +66,19 @@ void worker_end_pause(struct worker *worker) {
     worker->is_paused = false;
     while (!list_is_empty(&worker->queues.suspended)) {
         connection_end_suspension(connection_at(worker->queues.suspended.next));
+    }
+}
+
+void node_apply_pauses(struct node *node) {
+    struct node_state *state = node_state_writable(node);
+    const struct client_pause *asked = &state->client_pause;
+    const enum pause_mode own = state->has_own_pause ? PAUSE_WRITE : PAUSE_NONE;
+    const enum pause_mode mode =
+        asked->until_ms > clock_monotonic_us() / US_PER_MS ? asked->mode : own;
+    atomic_store(&state->pause_mode, (int)mode);
+    atomic_store(&state->pause_until_ms, state->has_own_pause ? INT64_MAX : asked->until_ms);
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        node->workers[i]->is_paused |= mode != PAUSE_NONE;
     }
 }
 

@@ -18,10 +18,9 @@
 /* The log names the client, since it may be gone when somebody asks why others have waited. */
 static void pause_command(struct session *session) {
     struct node *node = session_node(session);
-    const struct node_state *state = node_state(node);
     int64_t now_ms = clock_monotonic_us() / 1000;
     int64_t duration_ms = 0;
-    int mode = PAUSE_ALL;
+    enum pause_mode mode = PAUSE_ALL;
     if (session->args_count > 4) {
         session_reply_usage_error(session);
         return;
@@ -55,32 +54,26 @@ static void pause_command(struct session *session) {
     if (node->script_texts != NULL) {
         node->script_texts->load_libraries(node); /* Read-only functions must not be paused. */
     }
-    bool covers_cluster = connection->face == FACE_TUNNEL;
+    struct client_pause *pause = &node_state_writable(node)->client_pause;
+    if (pause->until_ms <= now_ms) {
+        *pause = (struct client_pause){.covers_cluster = true};
+    }
     /* A pause that is on may become longer and stricter, not the opposite. */
-    if (atomic_load(&state->pause_mode) != PAUSE_NONE &&
-        atomic_load(&state->pause_until_ms) > now_ms) {
-        int old_mode = atomic_load(&state->pause_mode);
-        int64_t old_until_ms = atomic_load(&state->pause_until_ms);
-        mode = old_mode > mode ? old_mode : mode;
-        until_ms = old_until_ms > until_ms ? old_until_ms : until_ms;
-        covers_cluster &= state->pause_covers_cluster;
-    }
-    node_state_writable(node)->pause_covers_cluster = covers_cluster;
-    atomic_store(&node_state_writable(node)->pause_mode, mode);
-    atomic_store(&node_state_writable(node)->pause_until_ms, until_ms);
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        node->workers[i]->is_paused = true;
-    }
+    pause->mode = pause->mode > mode ? pause->mode : mode;
+    pause->until_ms = pause->until_ms > until_ms ? pause->until_ms : until_ms;
+    pause->covers_cluster &= connection->face == FACE_TUNNEL;
+    node_apply_pauses(node);
     reply_ok(session->reply);
 }
 
+/* The server's own pause continues, because a failover or shutdown depends on it. */
 static void unpause_command(struct session *session) {
     struct node *node = session_node(session);
-    atomic_store(&node_state_writable(node)->pause_mode, PAUSE_NONE);
-    atomic_store(&node_state_writable(node)->pause_until_ms, 0);
+    node_state_writable(node)->client_pause = (struct client_pause){};
     for (uint32_t i = 0; i < node->worker_count; i++) {
         worker_end_pause(node->workers[i]);
     }
+    node_apply_pauses(node);
     reply_ok(session->reply);
 }
 

@@ -66,6 +66,13 @@ struct replica_identity;
 /* CLIENT PAUSE. */
 enum pause_mode { PAUSE_NONE, PAUSE_WRITE, PAUSE_ALL };
 
+/* What CLIENT PAUSE has asked for. The server's own pause can apply at the same time. */
+struct client_pause {
+    enum pause_mode mode;
+    int64_t until_ms;    /* clock_monotonic_us() / 1000; the pause is over from then on */
+    bool covers_cluster; /* it came from an entry node, for all nodes */
+};
+
 /* One image at a time: whose turn it is; cutting.h. */
 struct cutting_turn {
     struct mutex mutex;
@@ -149,7 +156,8 @@ struct node_state {
     const char *busy_error;              /* the answer while a script runs long; else NULL */
     atomic_int pause_mode;               /* enum pause_mode */
     atomic_int_least64_t pause_until_ms; /* clock_monotonic_us() / 1000 */
-    bool pause_covers_cluster;           /* CLIENT PAUSE came from an entry node, for all nodes */
+    struct client_pause client_pause;    /* node_apply_pauses() derives the two above from it ... */
+    bool has_own_pause;                  /* ... and from this: node/snapshot/write_pause.h */
     /* Of the role, too: the error that names the primary, or "": redirection.h. */
     char redirection[NODE_REDIRECTION_BYTES];
 };
