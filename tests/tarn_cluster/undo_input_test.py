@@ -118,6 +118,11 @@ class Input(unittest.TestCase):
         self.assertEqual([goal.moment_at(node(port)).note for port in logs], [logs[1][0], None, logs[3][0]])
         self.assertEqual(goal.remarks, [])
 
+    def test_the_plan_warns_of_a_command_with_other_arguments_in_the_same_millisecond(self) -> None:
+        """Version 0.5.0 notes the shares of a relaxed request in this way."""
+        logs = {port: [note(100, 600, "UNLINK")._replace(arguments=f"key{port}", transaction="")] for port in (1, 2)}
+        self.assertRegex("\n".join(self.before("UNLINK", logs).remarks), "another UNLINK changed 600 keys.*--until")
+
     def test_a_database_chooses_among_the_notes_of_flushdb(self) -> None:
         logs = {1: [note(300, 5, "FLUSHDB"), note(100, 6, "FLUSHDB")._replace(arguments="async (db 1)")]}
         self.assertEqual([self.before("FLUSHDB", logs, database).moment_at(node(1)).note for database in (0, 1, None)],

@@ -344,7 +344,7 @@ class GoalBefore(Goal):
         has_later = False
         for name, notes in found.items():
             own = self._own[name]
-            is_before = [note.position < own.position if own else note.time_ms <= self.time_ms for note in notes]
+            is_before = [note.position < own.position if own else note.time_ms <= self._latest.time_ms for note in notes]
             earlier += [note for note, before in zip(notes, is_before)
                         if before and note.keys and note.time_ms >= self.time_ms - EARLIER_MS]
             has_later |= any(not before and note != own and not note.has_changed for note, before in zip(notes, is_before))

@@ -14,7 +14,7 @@
 
 /* A slower reading of both clocks was interrupted, and cannot be used to compare them. */
 #define CLOCK_READING_MS_MAX 2
-/* All shares of a relaxed request have the same arguments, so that an undo can match them. */
+/* Replaces the keys in the note of a relaxed request's share, so that an undo can match shares. */
 static constexpr char SHARE_ARGUMENTS[] = "(one shard of a relaxed request)";
 
 /* ---- change notes ---- */
