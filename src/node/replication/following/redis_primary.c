@@ -42,7 +42,6 @@ struct redis_primary {
 
     /* The rescue snapshot before a full sync. */
     bool awaits_rescue; /* the RDB file is complete, and its load has not begun */
-    bool has_data;
     uint64_t own_keys;
 
     /* Unsupported data, since the last full sync began. */
@@ -377,7 +376,6 @@ static void count_data(void *context) {
     for (uint32_t i = 0; i < keyspace->database_count; i++) {
         redis->own_keys += keyspace_keys(keyspace, i);
     }
-    redis->has_data = saving_rescue_has_data(redis->node);
 }
 
 /* Whether the RDB file has under half of the node's keys. Its replication ID would tell nothing,
@@ -392,8 +390,8 @@ static bool is_file_much_smaller(const struct redis_primary *redis) {
 static bool rescue_data(struct redis_primary *redis) {
     struct saving *saving = atomic_load(&redis->replicator->server->saving);
     const struct lineage_part own = replica_data_stamp(redis->replica);
-    const bool is_loss = redis->has_data && !node_has_flag(redis->node, NODE_IS_INCOMPLETE) &&
-                         is_file_much_smaller(redis);
+    const bool is_loss =
+        !node_has_flag(redis->node, NODE_IS_INCOMPLETE) && is_file_much_smaller(redis);
     struct buffer ignored = BUFFER_EMPTY;
     const bool may_load =
         saving == nullptr || saving_rescue_permits_sync(saving, is_loss ? &own : nullptr, &ignored);
