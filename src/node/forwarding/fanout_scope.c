@@ -105,8 +105,8 @@ static bool kills_many(const struct fanout *fanout) {
 }
 
 /* Whether a change is incomplete without the question's node. A node that counts as failed may only
- * be stalled or cut off, and then keeps its clients and its pause. Between sites, a refused
- * connection proves nothing, because firewalls are common there. */
+ * be stalled or cut off, and then keeps its clients and its pause. CLIENT KILL also requires a
+ * standby node that refuses connections, because a firewall between the sites may be the cause. */
 static bool is_required(const struct fanout *fanout, const struct question *question) {
     const struct queued_command command = fanout_command(fanout);
     const uint16_t node = fanout_node_of(fanout, question);
