@@ -93,7 +93,15 @@ static void check_cluster_pause(struct scene *scene) {
     EXPECT(scene->other, "+OK", PAUSE);
     commit(scene, "[:1 :1]");
     ask(scene, scene->other, "MGET $D $P", "[1 1]");
+    /* The deciding shard and the entry node end their pause first. The next transaction does not
+     * keep its first lock while it waits for the other shard. */
+    node_do(scene->decider, "CLIENT UNPAUSE");
+    node_do(&scene->nodes[2], "CLIENT UNPAUSE");
+    send_exec(scene, scene->client, "INCR $D\nINCR $P\n");
+    expect_held(scene->client);
+    ask(scene, scene->other, "GET $D", "1");
     EXPECT(scene->other, "+OK", "CLIENT UNPAUSE");
+    EXPECT_NEXT(scene->client, "[:2 :2]");
 }
 
 /* ---- refusals ---- */

@@ -183,6 +183,7 @@ static bool has_attempt(const struct worker *worker, const struct connection *co
 static void withhold(struct connection *connection, struct request *request) {
     attempt_queue_leave(connection); /* Other pops must not wait for this one. */
     connection->forwarder->attempt.is_withheld = true;
+    connection->forwarder->attempt.outage = (struct outage){}; /* A pause is not an outage. */
     request->is_withheld = true;
 }
 

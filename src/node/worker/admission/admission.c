@@ -542,13 +542,24 @@ static enum admission for_pins(const struct applicant *applicant) {
     return wait == PIN_WAIT_NONE ? ADMISSION_GRANTED : held_for(worker, HOLD_PINS);
 }
 
-/* CLIENT PAUSE holds writes, or all commands. */
+/* Whether the only pause is a CLIENT PAUSE of the whole cluster. */
+static bool is_cluster_pause(const struct worker *worker) {
+    const struct node_state *state = node_state(worker->node);
+    return !state->has_own_pause && state->client_pause.covers_cluster;
+}
+
+/* CLIENT PAUSE holds writes, or all commands. If the entry node is paused too, a transaction waits
+ * there instead, so that its slot locks on other shards do not hold up reads. */
 static enum admission for_pause(const struct applicant *applicant) {
     const struct worker *worker = applicant->worker;
     const bool waits = applicant->context == WOKEN
                            ? worker->is_paused &&
                                  is_paused_for(worker, applicant->command->command->command->flags)
                            : is_suspended(worker, applicant->connection, applicant->request);
+    if (waits && applicant->context != WOKEN && applicant->request->is_step &&
+        remote_step_of(applicant->connection).will_pin && is_cluster_pause(worker)) {
+        return refuse(applicant, "TRYAGAIN The cluster is paused");
+    }
     return waits ? ADMISSION_SUSPENDED : ADMISSION_GRANTED;
 }
 
@@ -571,8 +582,7 @@ static enum admission for_entry_pause(const struct applicant *applicant) {
  * WAL that stands still. */
 static bool is_step_suspended(const struct applicant *applicant) {
     const struct worker *worker = applicant->worker;
-    const struct node_state *state = node_state(worker->node);
-    return worker->is_paused && (state->has_own_pause || !state->client_pause.covers_cluster) &&
+    return worker->is_paused && !is_cluster_pause(worker) &&
            (is_suspended(worker, applicant->connection, applicant->request) ||
             remote_step_of(applicant->connection).writes_records);
 }
