@@ -97,8 +97,11 @@ static void check_cluster_pause(struct scene *scene) {
      * keep its first lock while it waits for the other shard. */
     node_do(scene->decider, "CLIENT UNPAUSE");
     node_do(&scene->nodes[2], "CLIENT UNPAUSE");
+    redisContext *entry = server_connect(&scene->nodes[2]);
+    const int64_t retries = info(entry, "tarn_forward_retries");
     send_exec(scene, scene->client, "INCR $D\nINCR $P\n");
-    expect_held(scene->client);
+    eventually_int(info(entry, "tarn_forward_retries"), >, retries + 2);
+    redisFree(entry);
     ask(scene, scene->other, "GET $D", "1");
     EXPECT(scene->other, "+OK", "CLIENT UNPAUSE");
     EXPECT_NEXT(scene->client, "[:2 :2]");
