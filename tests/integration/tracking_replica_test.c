@@ -113,7 +113,7 @@ static void servers_kill(struct server *servers, size_t count) {
  * silent. */
 START_TEST(a_ping_after_a_write_that_the_replica_missed_follows_the_invalidation) {
     struct server nodes[NODES];
-    cluster_start(nodes, LEASE);
+    cluster_start(nodes, LEASE " --write-quorum 1");
     const struct caches caches = caches_fill(&nodes[1]);
     redisContext *writer = server_connect(&nodes[0]);
     server_pause(&nodes[1]);
