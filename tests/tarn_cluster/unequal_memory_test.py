@@ -13,7 +13,7 @@ from peer_nodes import PASSWORD, Peer, PeersCase
 from undo_test import ANSWER_SECONDS_MAX
 
 SESSIONS = 8000
-SMALL, LARGE = "6mb", "100mb"
+SMALL, LARGE = "9mb", "100mb"
 
 
 def stoppable(peer: Peer) -> Tuple[int, str]:
