@@ -212,6 +212,7 @@ START_TEST(renaming_a_large_collection_evicts_nothing) {
     freeReplyObject(redisCommand(
         client, "EVAL %s 1 name:0",
         "for i = 1, 50000 do redis.call('ZADD', KEYS[1], i, string.rep('m', 60) .. i) end"));
+    EXPECT(client, "[:1 :0]", "WAITAOF 1 0 0");
     eventually_int(info(client, "mem_not_counted_for_evict"), <, 256 * 1024);
     leave_room(client, 1536 * 1024);
     char command[64];
