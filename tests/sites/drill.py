@@ -90,6 +90,8 @@ class Drill:
         self._begin_switch()
         with self._partition():
             pass
+        wait_until("the sites are in contact again",
+                   lambda: any(node.info("cluster").get("tarn_cluster_leader") for node in self.home.nodes))
         self._finish_switch()
 
     def switch_with_cut_at_failover(self, _: Writers) -> None:
