@@ -163,6 +163,9 @@ static void set_quorum(const struct cluster_role *role, uint32_t quorum) {
 static bool carry_out(const struct cluster_role *role, const struct role_visit *visit) {
     struct replica *replica = role->server->replica;
     const struct role *wanted = &visit->role;
+    /* These decide how a diverged WAL is repaired, so they are set before a link can begin. */
+    atomic_store(&replica->has_sites, wanted->has_sites);
+    atomic_store(&replica->is_remote, wanted->is_remote);
     switch (visit->work) {
     case ROLE_KEEPS:
         if (wanted->is_paused) {
@@ -423,8 +426,6 @@ void cluster_role_read(struct cluster_seat *seat, const struct map *map, const s
     state->follower_count = read_followers(role, map, state);
     const uint16_t me = map_find(map, self->bytes);
     const bool is_remote = me != MAP_NOBODY && map_is_remote(map, me);
-    atomic_store(&server->replica->has_sites, map_has_standby(map));
-    atomic_store(&server->replica->is_remote, is_remote);
     const struct lineage_part end = {.history = state->history, .position = state->position};
     state->awaits_rescue =
         is_remote && saving_rescue_is_pending(atomic_load(&server->saving), &end);

@@ -7,9 +7,10 @@
 static bool role_equal(const struct role *one, const struct role *other) {
     return one->kind == other->kind && one->epoch == other->epoch &&
            one->is_paused == other->is_paused && one->quorum == other->quorum &&
-           one->spares_keys == other->spares_keys &&
-           raft_id_equal(&one->primary, &other->primary) && strcmp(one->host, other->host) == 0 &&
-           one->port == other->port && one->tls_port == other->tls_port;
+           one->spares_keys == other->spares_keys && one->has_sites == other->has_sites &&
+           one->is_remote == other->is_remote && raft_id_equal(&one->primary, &other->primary) &&
+           strcmp(one->host, other->host) == 0 && one->port == other->port &&
+           one->tls_port == other->tls_port;
 }
 
 /* ---- the lease ---- */
@@ -69,6 +70,8 @@ unsigned role_step_take(struct role_step *step, const struct member_role *told, 
         .epoch = told->epoch,
         .is_paused = told->is_paused,
         .spares_keys = told->spares_keys,
+        .has_sites = told->has_sites,
+        .is_remote = told->is_remote,
         .quorum = told->quorum,
     };
     if (told->kind == MEMBER_REPLICA) {

@@ -50,6 +50,8 @@ struct role {
     uint64_t epoch;
     bool is_paused;
     bool spares_keys;
+    bool has_sites;
+    bool is_remote;
     uint16_t quorum;
     struct raft_id primary; /* that a replica follows */
     char host[MAP_NAME_BYTES];

@@ -79,6 +79,8 @@ struct member_role {
     struct map_facts facts;      /* ... and where that is */
     bool is_paused;              /* writes (not reads) wait: a hand-over is under way */
     bool spares_keys;            /* a new primary must not evict yet: member_memory.c */
+    bool has_sites;              /* the cluster has a standby site */
+    bool is_remote;              /* the shard's primary is in the other site */
     uint16_t quorum;             /* as the cluster knows it: replies wait for the larger of it and
                                     the local write-quorum */
     const struct raft_id *peers; /* of a primary: others of the in-sync set. The quorum counts only

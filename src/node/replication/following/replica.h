@@ -93,7 +93,7 @@ struct replica {
     struct server *server;
     struct mutex mutex;
     atomic_uint signs;         /* of enum replica_sign */
-    atomic_bool has_sites;     /* the cluster has a standby site; set by the cluster thread */
+    atomic_bool has_sites;     /* the cluster has a standby site; set with the role */
     atomic_bool is_remote;     /* the shard's primary is in the other site; likewise */
     atomic_uint rescue_scope;  /* enum rescue_scope; likewise */
     struct primary_link *link; /* the replicator's */

@@ -55,6 +55,25 @@ START_TEST(a_replica_turns_to_its_primary_whatever_of_it_has_changed) {
 }
 END_TEST
 
+START_TEST(a_replica_knows_its_site_when_it_begins_to_follow) {
+    struct role_step step = {.is_loaded = true};
+    struct member_role told = replica_of("10.0.0.1", PORT, 1);
+    told.has_sites = told.is_remote = true;
+    const struct role_visit visit = take(&step, &told, true);
+    ck_assert_int_eq(visit.work, ROLE_FOLLOWS);
+    ck_assert(visit.role.has_sites && visit.role.is_remote);
+    bool *const flags[] = {&told.is_remote, &told.has_sites};
+    for (size_t i = 0; i < UNIT_COUNT(flags); i++) { /* A change during a stop needs another. */
+        role_step_take(&step, &told, NOW_MS);
+        const struct role_visit earlier = role_step_visit(&step, true);
+        *flags[i] = false;
+        role_step_take(&step, &told, NOW_MS);
+        ck_assert(((reach(&step, &earlier, true) | role_step_look(&step)) & ROLE_VISITS) != 0);
+        ck_assert_int_eq(take(&step, &told, true).work, ROLE_KEEPS);
+    }
+}
+END_TEST
+
 /* Otherwise it goes on in its history, and others have different data at the same positions. */
 START_TEST(a_primary_knows_that_others_may_have_its_log) {
     struct member_role primary = {.kind = MEMBER_PRIMARY, .epoch = EPOCH};
@@ -155,6 +174,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         a_replica_turns_to_its_primary_whatever_of_it_has_changed,
+        a_replica_knows_its_site_when_it_begins_to_follow,
         a_primary_knows_that_others_may_have_its_log,
         replies_of_a_primary_wait_for_the_quorum_that_the_cluster_tells,
         a_role_that_takes_longer_gets_more_stops,

@@ -105,6 +105,8 @@ static void role_fill(const struct member *member, struct member_role *role) {
     role->epoch = shard->epoch;
     role->is_paused = member->handover->hand.is_active;
     role->spares_keys = member_spares_keys(member);
+    role->has_sites = map_has_standby(map);
+    role->is_remote = map_is_remote(map, member_me(member));
     role->quorum = shard->quorum;
     role->is_known = member_may_move(member) && member_is_known(member);
     if (member->role == MEMBER_REPLICA) {
