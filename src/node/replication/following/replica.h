@@ -95,7 +95,7 @@ struct replica {
     atomic_uint signs;         /* of enum replica_sign */
     atomic_bool has_sites;     /* the cluster has a standby site; set with the role */
     atomic_bool is_remote;     /* the shard's primary is in the other site; likewise */
-    atomic_uint rescue_scope;  /* enum rescue_scope; likewise */
+    atomic_uint rescue_scope;  /* enum rescue_scope; set by the cluster thread */
     struct primary_link *link; /* the replicator's */
 
     bool is_appending; /* replica_append() has released the mutex */
