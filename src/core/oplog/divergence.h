@@ -65,7 +65,7 @@ enum oplog_status divergence_file_read(const struct divergence_reading *reading,
 
 struct divergence_plan {
     const struct disk *log;
-    const struct disk *kept; /* the folder of the files; nullptr: the frames are only reported */
+    const struct disk *kept; /* the directory for the files; with nullptr, no file is written */
     uint64_t position;       /* the end of a frame: from here on all is kept */
     /* The files may take so many bytes: older ones are removed, never what this call keeps. 0: no
      * limit. */

@@ -337,7 +337,8 @@ void replication_absent_remove(struct replication *replication,
     mutex_unlock(&replication->mutex);
 }
 
-/* Whether the entry stands for a promotion of this node, and not for a replica. */
+/* Whether the entry retains the WAL since this node's promotion. Such an entry has the ID of the
+ * previous history, whereas other entries have a replica's node ID. */
 static bool is_fork(const struct replication *replication,
                     const struct replication_absent *absent) {
     ASSERT_HELD(&replication->mutex);
@@ -366,7 +367,8 @@ static bool has_left(const struct replication *replication,
 void replication_absent_release(struct replication *replication, uint64_t passed, bool is_cluster) {
     mutex_lock(&replication->mutex);
     const struct map *map = replication->topology;
-    /* A lost site may return after many hours, with acknowledged writes to replay. */
+    /* Keep the WAL since a site promotion: the old site may return hours later, and the replay of
+     * its divergent writes needs that WAL. Until the topology is loaded, assume a promotion. */
     const bool keeps_forks = map == nullptr ? is_cluster : map->sites.generation.number > 0;
     for (uint32_t i = replication->absent_count; i > 0; i--) {
         struct replication_absent *absent = &replication->absent[i - 1];

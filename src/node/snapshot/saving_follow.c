@@ -107,7 +107,8 @@ static bool keeps_loss(struct saving *saving) {
     return saving->log_kind == SAVING_LOG_KEPT || saving_files_are_expected(saving);
 }
 
-/* Logs writes that were not saved. They do not count in the metrics, which call for a replay. */
+/* Logs the number of divergent writes that were discarded, and clears that count. The divergence
+ * metrics tell the operator to replay files, and these writes are in none. */
 static void discard_loss(struct saving_change *change) {
     if (change->effects > 0) {
         log_warning("Discarded %llu log records that the primary does not have. They were not "
