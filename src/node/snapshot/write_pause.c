@@ -26,9 +26,5 @@ void write_pause_end(struct write_pause *pause) {
     }
     progress_await_end(node);
     node_state_writable(node)->has_own_pause = false;
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        worker_end_pause(node->workers[i]);
-        loop_wake(node->workers[i]->loop);
-    }
-    node_apply_pauses(node);
+    node_end_pause(node);
 }

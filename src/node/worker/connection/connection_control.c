@@ -82,6 +82,14 @@ void node_apply_pauses(struct node *node) {
     }
 }
 
+void node_end_pause(struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        worker_end_pause(node->workers[i]);
+        loop_wake(node->workers[i]->loop);
+    }
+    node_apply_pauses(node);
+}
+
 bool connection_is_kept(const struct connection *connection) {
     return connection_state(connection) == CONNECTION_SUSPENDED || connection->remote.is_blocked ||
            (connection->blocked != NULL && !blocking_is_for_job(connection->blocked));

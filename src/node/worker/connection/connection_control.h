@@ -27,9 +27,13 @@ void connection_end_suspension(struct connection *connection);
 /* CLIENT PAUSE is over: what it held goes on. */
 void worker_end_pause(struct worker *worker);
 
-/* Pauses all workers as node_state.client_pause and node_state.has_own_pause require. If a pause
- * has ended, call worker_end_pause() first. Under a stop. */
+/* Pauses all workers as node_state.client_pause and node_state.has_own_pause require. Under a
+ * stop. */
 void node_apply_pauses(struct node *node);
+
+/* Makes all suspended connections runnable, after the caller has cleared one of these two pauses.
+ * If the other one still applies, it suspends them again. Under a stop. */
+void node_end_pause(struct node *node);
 
 /* Makes the loop report the events that connection.watch calls for. */
 void connection_update_watch(struct connection *connection);

@@ -1,5 +1,6 @@
 #include "node/worker/session/client_commands.h"
 
+#include "base/compare.h"
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/logger_style.h"
@@ -59,8 +60,8 @@ static void pause_command(struct session *session) {
         *pause = (struct client_pause){.covers_cluster = true};
     }
     /* A pause that is on may become longer and stricter, not the opposite. */
-    pause->mode = pause->mode > mode ? pause->mode : mode;
-    pause->until_ms = pause->until_ms > until_ms ? pause->until_ms : until_ms;
+    pause->mode = LARGER(pause->mode, mode);
+    pause->until_ms = LARGER(pause->until_ms, until_ms);
     pause->covers_cluster &= connection->face == FACE_TUNNEL;
     node_apply_pauses(node);
     reply_ok(session->reply);
@@ -70,10 +71,7 @@ static void pause_command(struct session *session) {
 static void unpause_command(struct session *session) {
     struct node *node = session_node(session);
     node_state_writable(node)->client_pause = (struct client_pause){};
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        worker_end_pause(node->workers[i]);
-    }
-    node_apply_pauses(node);
+    node_end_pause(node);
     reply_ok(session->reply);
 }
 
