@@ -163,8 +163,8 @@ static void set_quorum(const struct cluster_role *role, uint32_t quorum) {
 static bool carry_out(const struct cluster_role *role, const struct role_visit *visit) {
     struct replica *replica = role->server->replica;
     const struct role *wanted = &visit->role;
-    /* Set these before connecting to the primary. The handshake uses them to choose between
-     * rewinding divergent writes from local files and copying the affected slots. */
+    /* Set these before the role changes. A sync uses them to choose between rewinding divergent
+     * writes from local files and copying the affected slots. A promotion reads has_sites too. */
     atomic_store(&replica->has_sites, wanted->has_sites);
     atomic_store(&replica->is_remote, wanted->is_remote);
     switch (visit->work) {

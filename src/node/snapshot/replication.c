@@ -367,8 +367,9 @@ static bool has_left(const struct replication *replication,
 void replication_absent_release(struct replication *replication, uint64_t passed, bool is_cluster) {
     mutex_lock(&replication->mutex);
     const struct map *map = replication->topology;
-    /* Keep the WAL since a site promotion: the old site may return hours later, and the replay of
-     * its divergent writes needs that WAL. Until the topology is loaded, assume a promotion. */
+    /* Once a site has been promoted, keep the WAL since each failover: the old site may return
+     * hours later, and the replay of its divergent writes needs that WAL. A cluster node also keeps
+     * it until the topology is loaded. */
     const bool keeps_forks = map == nullptr ? is_cluster : map->sites.generation.number > 0;
     for (uint32_t i = replication->absent_count; i > 0; i--) {
         struct replication_absent *absent = &replication->absent[i - 1];

@@ -218,8 +218,9 @@ void replication_absent_remove(struct replication *replication,
                                const unsigned char node_id[MESSAGE_NODE_ID_BYTES]);
 /* Stops retaining the WAL before the offset PASSED for absent nodes, so that its deleted values can
  * be erased. A primary still retains it for a disconnected replica of its shard: that replica may
- * have been promoted, and this WAL is then the only record of the divergent writes. A cluster node
- * releases nothing until it has loaded the topology, or has synced as a replica. */
+ * have been promoted, and this WAL is then the only record of the divergent writes. It also retains
+ * the WAL since a failover if a site was ever promoted. A cluster node releases nothing until it
+ * has loaded the topology, or has synced as a replica. */
 void replication_absent_release(struct replication *replication, uint64_t passed, bool is_cluster);
 
 /* Who may come after a restart: those that are away, then those that are linked, with 0 for their

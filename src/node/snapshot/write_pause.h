@@ -1,7 +1,7 @@
 /* Write pause: the server itself holds its clients' writes, as CLIENT PAUSE WRITE does: nothing is
  * changed, nor does anything expire, until the last holder lets go. CLIENT PAUSE and UNPAUSE are
- * independent of it. A holder waits until replicas have acknowledged the earlier writes, so their
- * acknowledgments are read without delay during the pause.
+ * independent of it. A failover or shutdown waits until replicas have acknowledged the earlier
+ * writes, so their acknowledgments are read without delay during the pause.
  *
  * Thread: all functions under a stop of all workers.
  */

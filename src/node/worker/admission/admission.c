@@ -548,9 +548,9 @@ static bool is_cluster_pause(const struct worker *worker) {
     return !state->has_own_pause && state->client_pause.covers_cluster;
 }
 
-/* Suspends the request if a pause applies to it. During a pause of the whole cluster, a cross-shard
- * transaction that asks for a slot lock gets TRYAGAIN instead. It then releases its locks on other
- * shards, which would block reads, and waits at its entry node. */
+/* Suspends the request if a pause applies to it. If the only pause covers the whole cluster, a
+ * cross-shard transaction that asks for a slot lock gets TRYAGAIN instead. It then releases its
+ * locks on other shards, which would block reads, and waits at its entry node. */
 static enum admission for_pause(const struct applicant *applicant) {
     const struct worker *worker = applicant->worker;
     const bool waits = applicant->context == WOKEN

@@ -32,7 +32,7 @@ void worker_end_pause(struct worker *worker);
 void node_apply_pauses(struct node *node);
 
 /* Makes all suspended connections runnable, after the caller has cleared one of these two pauses.
- * If the other one still applies, it suspends them again. Under a stop. */
+ * The other one suspends again the requests to which it applies. Under a stop. */
 void node_end_pause(struct node *node);
 
 /* Makes the loop report the events that connection.watch calls for. */

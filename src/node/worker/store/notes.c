@@ -14,7 +14,7 @@
 
 /* A slower reading of both clocks was interrupted, and cannot be used to compare them. */
 #define CLOCK_READING_MS_MAX 2
-/* Each shard runs a relaxed cross-shard request with different keys. Its change note has this text
+/* Each shard runs a relaxed write of many keys with its own keys. Its change note has this text
  * instead of the keys, so that undo recognizes the notes as parts of one request. */
 static constexpr char SHARE_ARGUMENTS[] = "(one shard of a relaxed request)";
 
