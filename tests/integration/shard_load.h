@@ -75,6 +75,12 @@ static inline void load_draw_pair(struct load_client *client, char tags[2]) {
     tags[1] = LOAD_TAGS[(first + 1 + load_draw(client, LOAD_TAGS_COUNT - 1)) % LOAD_TAGS_COUNT];
 }
 
+/* Whether the reply is the error of a primary that was demoted while the reply waited for its
+ * replicas. As after a closed connection, the request may or may not have taken effect. */
+static inline bool load_is_in_doubt(const redisReply *reply) {
+    return reply->type == REDIS_REPLY_ERROR && strstr(reply->str, "NOQUORUM") != nullptr;
+}
+
 /* Reads the replies to so many requests, and returns the last one. NULL: the client was closed.
  * Only an outage may cause an error. */
 static inline redisReply *load_read(struct load_client *client, size_t count) {
@@ -88,7 +94,7 @@ static inline redisReply *load_read(struct load_client *client, size_t count) {
         }
         ck_assert_msg(reply->type != REDIS_REPLY_ERROR || strstr(reply->str, "CLUSTERDOWN") ||
                           strstr(reply->str, "PINNED") || strstr(reply->str, "LOADING") ||
-                          strstr(reply->str, "previous errors"),
+                          strstr(reply->str, "previous errors") || load_is_in_doubt(reply),
                       "client %zu: %s", client->number, reply->str);
     }
     return reply;
@@ -220,7 +226,7 @@ static inline bool load_append(struct load_client *client) {
     redisAppendCommand(client->context, "EXEC");
     redisReply *reply = load_read(client, (size_t)__builtin_popcount(append->lists) + 2);
     append->ended = atomic_fetch_add(&client->load->clock, 1);
-    if (reply != NULL) {
+    if (reply != NULL && !load_is_in_doubt(reply)) {
         append->outcome = reply->type == REDIS_REPLY_ARRAY ? APPEND_DONE : APPEND_REFUSED;
     }
     for (size_t i = 0, next = 0; append->outcome == APPEND_DONE && i < LOAD_TAGS_COUNT; i++) {
