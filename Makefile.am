@@ -174,69 +174,13 @@ utils/systemd/tarn-server@.service: utils/systemd/tarn-server.service
 dist_bin_SCRIPTS = utils/tarn-cluster utils/move-from-redis
 dist_man1_MANS = utils/tarn-cluster.1 utils/move-from-redis.1
 clustertooldir = $(bindir)/../share/tarn/tarn_cluster
-dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup.py \
-	utils/tarn_cluster/balance_board.py utils/tarn_cluster/balance_plan.py \
-	utils/tarn_cluster/balance_trade.py \
-	utils/tarn_cluster/database_set.py utils/tarn_cluster/database_verbs.py \
-	utils/tarn_cluster/cluster.py utils/tarn_cluster/command_line.py utils/tarn_cluster/effort.py \
-	utils/tarn_cluster/atomic_move.py utils/tarn_cluster/findings.py utils/tarn_cluster/jobs.py \
-	utils/tarn_cluster/forwarding.py utils/tarn_cluster/suggestion.py utils/tarn_cluster/surplus.py \
-	utils/tarn_cluster/endpoint.py utils/tarn_cluster/main_port.py \
-	utils/tarn_cluster/findings_membership.py utils/tarn_cluster/trouble.py \
-	utils/tarn_cluster/relocation.py utils/tarn_cluster/overview.py \
-	utils/tarn_cluster/report.py utils/tarn_cluster/report_node.py \
-	utils/tarn_cluster/report_redaction.py utils/tarn_cluster/report_web.py \
-	utils/tarn_cluster/recovery.py utils/tarn_cluster/recovery_plan.py utils/tarn_cluster/survivors.py \
-	utils/tarn_cluster/joiner.py utils/tarn_cluster/quorums.py utils/tarn_cluster/unsafe_scripts.py \
-	utils/tarn_cluster/settings.py utils/tarn_cluster/settings_change.py utils/tarn_cluster/settings_options.py \
-	utils/tarn_cluster/settings_overrides.py utils/tarn_cluster/option_risks.py \
-	utils/tarn_cluster/user_risks.py utils/tarn_cluster/output_limit.py \
-	utils/tarn_cluster/capacity.py utils/tarn_cluster/capacity_plans.py utils/tarn_cluster/reassignment.py \
-	utils/tarn_cluster/writability.py utils/tarn_cluster/site_notes.py \
-	utils/tarn_cluster/sites.py utils/tarn_cluster/site_layout.py utils/tarn_cluster/site_plans.py \
-	utils/tarn_cluster/site_promotion.py utils/tarn_cluster/site_verbs.py \
-	utils/tarn_cluster/findings_sites.py \
-	utils/tarn_cluster/findings_users.py utils/tarn_cluster/recovery_sites.py \
-	utils/tarn_cluster/settings_pending.py \
-	utils/tarn_cluster/settings_verbs.py utils/tarn_cluster/single_server.py \
-	utils/tarn_cluster/heal.py utils/tarn_cluster/layout.py utils/tarn_cluster/link.py \
-	utils/tarn_cluster/local_server.py utils/tarn_cluster/main.py utils/tarn_cluster/members.py \
-	utils/tarn_cluster/move.py utils/tarn_cluster/move_from_redis.py utils/tarn_cluster/node.py \
-	utils/tarn_cluster/placement.py utils/tarn_cluster/plan.py utils/tarn_cluster/rdb.py utils/tarn_cluster/restore.py \
-	utils/tarn_cluster/cluster_fit.py utils/tarn_cluster/cluster_move.py utils/tarn_cluster/comparison.py \
-	utils/tarn_cluster/copier.py utils/tarn_cluster/fence.py utils/tarn_cluster/fingerprint.py \
-	utils/tarn_cluster/follow_copier.py utils/tarn_cluster/key_copier.py utils/tarn_cluster/key_watch.py \
-	utils/tarn_cluster/replica_copier.py utils/tarn_cluster/sentinel_group.py \
-	utils/tarn_cluster/fence_override.py utils/tarn_cluster/libraries.py \
-	utils/tarn_cluster/server.py utils/tarn_cluster/visible_settings.py \
-	utils/tarn_cluster/server_side.py utils/tarn_cluster/shard_move.py utils/tarn_cluster/shard_side.py \
-	utils/tarn_cluster/sharding_choice.py \
-	utils/tarn_cluster/side.py utils/tarn_cluster/wire.py \
-	utils/tarn_cluster/backup_config.py utils/tarn_cluster/backup_verbs.py \
-	utils/tarn_cluster/backup_draft.py utils/tarn_cluster/backup_series.py \
-	utils/tarn_cluster/backup_session.py utils/tarn_cluster/backup_status.py \
-	utils/tarn_cluster/backup_survivors.py utils/tarn_cluster/cancellation.py \
-	utils/tarn_cluster/rclone.py utils/tarn_cluster/restore_download.py utils/tarn_cluster/storage.py \
-	utils/tarn_cluster/retry.py utils/tarn_cluster/s3_options.py \
-	utils/tarn_cluster/restore_config.py utils/tarn_cluster/restore_probe.py \
-	utils/tarn_cluster/rdb_batches.py utils/tarn_cluster/restore_by_batches.py \
-	utils/tarn_cluster/restore_by_server.py utils/tarn_cluster/source_types.py \
-	utils/tarn_cluster/skipping.py \
-	utils/tarn_cluster/index_copy.py utils/tarn_cluster/index_info.py \
-	utils/tarn_cluster/labels.py utils/tarn_cluster/risk_notes.py \
-	utils/tarn_cluster/revocation.py utils/tarn_cluster/sentinel_move.py \
-	utils/tarn_cluster/screen.py utils/tarn_cluster/server_move.py utils/tarn_cluster/tls.py \
-	utils/tarn_cluster/footprint.py utils/tarn_cluster/sizing.py utils/tarn_cluster/verbs.py \
-	utils/tarn_cluster/memory.py utils/tarn_cluster/compression.py \
-	utils/tarn_cluster/key_history.py utils/tarn_cluster/undo_functions.py \
-	utils/tarn_cluster/search_indexes.py \
-	utils/tarn_cluster/backup_moment.py utils/tarn_cluster/key_file.py utils/tarn_cluster/times.py \
-	utils/tarn_cluster/undo_logs.py utils/tarn_cluster/undo_marks.py \
-	utils/tarn_cluster/undo_job.py utils/tarn_cluster/undo_notes.py utils/tarn_cluster/undo_options.py \
-	utils/tarn_cluster/undo_clocks.py utils/tarn_cluster/undo_cut.py \
-	utils/tarn_cluster/undo_plan.py utils/tarn_cluster/undo_points.py utils/tarn_cluster/undo_run.py utils/tarn_cluster/undo_screen.py \
-	utils/tarn_cluster/undo_shards.py utils/tarn_cluster/undo_verbs.py utils/tarn_cluster/versions.py
 clustertool_DATA = commit.txt
+install-data-local:
+	(cd $(top_srcdir)/utils/tarn_cluster && find . -name '*.py') | while read -r module; do \
+		$(MKDIR_P) "$(DESTDIR)$(clustertooldir)/$${module%/*}" && \
+		$(INSTALL_DATA) $(top_srcdir)/utils/tarn_cluster/$$module "$(DESTDIR)$(clustertooldir)/$$module" || exit; done
+uninstall-local:
+	rm -rf "$(DESTDIR)$(clustertooldir)"
 completionsdir = $(datadir)/bash-completion/completions
 dist_completions_DATA = utils/completions/tarn-cluster utils/completions/tarn-server
 # bash looks for a file with the name of the program.

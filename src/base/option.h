@@ -69,7 +69,7 @@ enum option_flag {
 };
 
 /* A flag of the options in which nodes must not differ. They exchange digests of these options in
- * the order of their numbers, which count from 1 and never change. utils/tarn_cluster/settings.py
+ * the order of their numbers, which count from 1 and never change. tarn_cluster/model/settings.py
  * lists the same options, because it also compares nodes of other versions. */
 #define OPTION_CRITICAL(number) ((unsigned)(number) << OPTION_CRITICAL_SHIFT)
 #define OPTION_CRITICAL_SHIFT 24

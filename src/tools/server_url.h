@@ -6,7 +6,7 @@
  *   PATH                                                   contains a slash, or ends with .sock
  *
  * A URL may end with the parameters db, username and password, as in redis-py. Its parts are
- * percent-encoded. utils/tarn_cluster/endpoint.py accepts the same forms.
+ * percent-encoded. utils/tarn_cluster/connection/endpoint.py accepts the same forms.
  *
  * A pure parser that allocates nothing. No message may quote the argument, because of the password.
  */

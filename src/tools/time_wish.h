@@ -6,7 +6,7 @@
  *   @1769856125   @1769856125.250     Unix time
  *   90s ago   10m ago   2h ago   1d ago   now
  *
- * utils/tarn_cluster/times.py reads the same forms.
+ * utils/tarn_cluster/model/times.py reads the same forms.
  */
 #ifndef TARN_TOOLS_TIME_WISH_H
 #define TARN_TOOLS_TIME_WISH_H

@@ -14,8 +14,8 @@ sys.path[:0] = [os.path.join(TOP, name) for name in ("utils", "redis-compat", "t
 
 # pylint: disable=wrong-import-position
 from cluster_move_test import TwoClusters, Writer, address_of
-from tarn_cluster.link import Access
-from tarn_cluster.side import BATCH_KEYS, Batch, Side
+from tarn_cluster.connection.link import Access
+from tarn_cluster.move_from_redis.side import BATCH_KEYS, Batch, Side
 
 FIRST_SLOTS = (0, 5461, 10923)
 KEYS = 100_000

@@ -14,7 +14,7 @@ sys.path[:0] = [os.path.join(TOP, name) for name in ("utils", "redis-compat", "t
 
 # pylint: disable=wrong-import-position
 from shard_move_test import Setup, at
-from tarn_cluster.cluster_move import PAUSE_MS
+from tarn_cluster.move_from_redis.cluster_move import PAUSE_MS
 
 KEYS = 100_000
 VALUE_BYTES = 100

@@ -22,10 +22,11 @@ from compat.cluster import SmokeError, wait_until
 from compat.server import REDIS_SERVER, Server, port_pick
 from documents_test import ALERTS, TARN_SERVER, TOP
 from prometheus_test import get, run_prometheus
-from tarn_cluster import main, move_from_redis
-from tarn_cluster.link import Access, Address, Link
-from tarn_cluster.node import own_row, parse_info
-from tarn_cluster.verbs import Run
+from tarn_cluster import main
+from tarn_cluster.connection.link import Access, Address, Link
+from tarn_cluster.model.node import own_row, parse_info
+from tarn_cluster.move_from_redis import main as move_from_redis
+from tarn_cluster.subcommands.topology.verbs import Run
 
 ANSWER_SECONDS_MAX = 120
 SCRAPE_MS = 500

@@ -7,8 +7,8 @@ import unittest
 from contextlib import closing
 from typing import Any
 
-from tarn_cluster.link import NodeError, Word
-from tarn_cluster.wire import Wire
+from tarn_cluster.connection.link import NodeError, Word
+from tarn_cluster.connection.wire import Wire
 from two_sites import Node, Site, TwoSites, pairs, wait_until
 
 NAME = "mymaster"

@@ -5,8 +5,8 @@ from __future__ import annotations
 import signal
 import unittest
 
-from tarn_cluster.link import NodeError
-from tarn_cluster.wire import Wire
+from tarn_cluster.connection.link import NodeError
+from tarn_cluster.connection.wire import Wire
 from two_sites import Site, TwoSites, wait_until
 
 CONFIG = "workers 2\ncluster-node-timeout 4000"

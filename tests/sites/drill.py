@@ -13,7 +13,7 @@ from typing import Any, Callable, Iterator
 
 import list_history
 from list_history import Operation, Promotion
-from tarn_cluster.link import NodeError
+from tarn_cluster.connection.link import NodeError
 from two_sites import SLOTS, Node, Site, TwoSites, pairs, wait_until
 from writers import Writers, slot_of
 

@@ -10,7 +10,7 @@ import unittest
 from contextlib import closing, contextmanager
 from typing import Iterator
 
-from tarn_cluster.link import NodeError
+from tarn_cluster.connection.link import NodeError
 from two_sites import Node, TwoSites, wait_until
 
 MIB = 1024 * 1024

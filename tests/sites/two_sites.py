@@ -25,9 +25,9 @@ from typing import Any, Callable, TypeVar
 
 from compat.server import die_with_parent
 from network import Namespace, WanLink
-from tarn_cluster.link import Access, Address, NodeError, Word
-from tarn_cluster.tls import Tls
-from tarn_cluster.wire import Wire
+from tarn_cluster.connection.link import Access, Address, NodeError, Word
+from tarn_cluster.connection.tls import Tls
+from tarn_cluster.connection.wire import Wire
 
 TOP = Path(__file__).resolve().parents[2]
 TARN_SERVER = os.path.abspath(os.environ.get("TARN_SERVER", TOP / "build/test/tarn-server"))

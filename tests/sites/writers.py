@@ -9,8 +9,8 @@ from binascii import crc_hqx
 from typing import Any
 
 from list_history import Operation
-from tarn_cluster.link import Access, Address, NodeError, Refusal
-from tarn_cluster.wire import Wire
+from tarn_cluster.connection.link import Access, Address, NodeError, Refusal
+from tarn_cluster.connection.wire import Wire
 from two_sites import SLOTS, Site, TwoSites, wait_until
 
 REPLY_SECONDS_MAX = 3

@@ -17,11 +17,11 @@ from unittest import mock
 from configurations import TOP, Settings, Variant
 from evictions import Evictions
 from machines import PORT, REPLY_SECONDS_MAX, Machine, Network, run
-from tarn_cluster.link import Access, Address, NodeError, Word
+from tarn_cluster.connection.link import Access, Address, NodeError, Word
+from tarn_cluster.connection.tls import Tls
+from tarn_cluster.connection.wire import Wire
 from tarn_cluster.main import main
-from tarn_cluster.node import parse_info
-from tarn_cluster.tls import Tls
-from tarn_cluster.wire import Wire
+from tarn_cluster.model.node import parse_info
 
 STALL_SECONDS_MAX = int(os.environ.get("TARN_SOAK_STALL_MS", "90000")) / 1000
 POLL_SECONDS_MAX = 0.7

@@ -7,7 +7,7 @@ import random
 import struct
 from typing import Any, Iterator
 
-from tarn_cluster.wire import Command, Wire
+from tarn_cluster.connection.wire import Command, Wire
 
 INDEX = "documents"
 BUSY_KEYS = [f"document:busy:{number}" for number in range(100)]

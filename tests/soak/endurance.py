@@ -20,8 +20,8 @@ import documents
 import mistakes
 from machines import STANDALONE_PORT, Machine
 from session import Session
-from tarn_cluster.link import NodeError
-from tarn_cluster.wire import Command
+from tarn_cluster.connection.link import NodeError
+from tarn_cluster.connection.wire import Command
 from writers import slot_of
 
 # These mistakes cannot spare a node, or change its limits.

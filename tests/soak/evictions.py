@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Callable, Iterable
 
 from machines import Machine
-from tarn_cluster.link import NodeError
+from tarn_cluster.connection.link import NodeError
 
 ANNOUNCEMENT = re.compile(r"(?i)\bevict")   # The policy name "noeviction" announces nothing.
 

@@ -16,7 +16,7 @@ from configurations import Variant
 from deployment import CAS, FILE_USER
 from machines import STANDALONE_PORT, Machine, run
 from session import Session
-from tarn_cluster.link import RefusedError
+from tarn_cluster.connection.link import RefusedError
 from workload import Loss
 
 # How long a mistake can do harm before the operator turns to it. This exceeds the default cluster-node-timeout.

@@ -19,8 +19,8 @@ from compat.server import REDIS_SERVER
 from configurations import TOP, Variant
 from machines import PORT, STANDALONE_PORT, SUBNET, Machine
 from session import Session
-from tarn_cluster.link import Access, Address
-from tarn_cluster.wire import SILENCE_SECONDS_MAX, Wire
+from tarn_cluster.connection.link import Access, Address
+from tarn_cluster.connection.wire import SILENCE_SECONDS_MAX, Wire
 
 OFFSETS_SECONDS = (0, 3, 40, 3600, 90_000)
 REDIS = Address(f"{SUBNET}.1", PORT)    # on the operator's machine

@@ -11,7 +11,7 @@ from configurations import Variant
 from machines import Machine
 from mistakes import LINGER_SECONDS
 from session import Session
-from tarn_cluster.link import NodeError
+from tarn_cluster.connection.link import NodeError
 
 FREE_BYTES = (64 * MIB, 72 * MIB, 88 * MIB)
 AMPLE_BYTES = 4096 * MIB

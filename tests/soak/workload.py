@@ -19,8 +19,8 @@ import list_history
 from deployment import FILE_USER, Deployment
 from list_history import Operation
 from machines import PORT, STANDALONE_PORT, Machine
-from tarn_cluster.link import LOGIN_DEFERRED_TEXT, NodeError
-from tarn_cluster.wire import Wire
+from tarn_cluster.connection.link import LOGIN_DEFERRED_TEXT, NodeError
+from tarn_cluster.connection.wire import Wire
 from writers import SLOTS, slot_of
 
 KEYS_PER_SHARD = 2

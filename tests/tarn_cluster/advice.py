@@ -26,12 +26,12 @@ from typing import Any, Callable, Dict, List, Optional, Sequence, Set, Tuple
 from unittest import mock
 
 from compat.server import REDIS_SERVER, die_with_parent, port_pick
-from tarn_cluster import verbs
-from tarn_cluster.link import Access, Address, Link, NodeError, Word
+from tarn_cluster.connection.link import Access, Address, Link, NodeError, Word
 from tarn_cluster.main import main
-from tarn_cluster.node import Node, online_ids, own_row, parse_info, read_nodes
-from tarn_cluster.restore import slot_of
-from tarn_cluster.trouble import Finding, Trouble
+from tarn_cluster.model.node import Node, online_ids, own_row, parse_info, read_nodes
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.planning.check.trouble import Finding, Trouble
+from tarn_cluster.subcommands.topology import verbs
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 TARN_SERVER = os.path.abspath(os.environ.get("TARN_SERVER", os.path.join(TOP, "build", "test", "tarn-server")))

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import advice
 from operations_test import read
-from tarn_cluster.findings import ADVISED_HERE, FOUND_HERE
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.planning.check.findings import ADVISED_HERE, FOUND_HERE
+from tarn_cluster.planning.check.trouble import Trouble
 
 # The finding that `check` reports for each of the server's health warnings.
 WARNINGS = {"no_map": Trouble.NO_TOPOLOGY, "two_clusters": Trouble.TWO_CLUSTERS, "no_majority": Trouble.NO_MAJORITY,
@@ -32,7 +32,7 @@ class Coverage(unittest.TestCase):
         self.assertEqual(advice.COVERED, set(Trouble))
 
     def test_each_finding_has_a_trouble_of_its_own(self) -> None:
-        sources = (path.read_text(encoding="utf-8") for path in Path(advice.TOP, "utils", "tarn_cluster").glob("*.py"))
+        sources = (path.read_text(encoding="utf-8") for path in Path(advice.TOP, "utils", "tarn_cluster").rglob("*.py"))
         kinds = [ast.unparse(node.args[0]) for source in sources if "Finding" in source for node in ast.walk(ast.parse(source))
                  if isinstance(node, ast.Call) and re.search(r"\bFinding(\._make)?$", ast.unparse(node.func))]
         self.assertCountEqual(kinds, [f"Trouble.{kind.name}" for kind in Trouble])

@@ -9,8 +9,8 @@ from typing import List
 import advice
 from advice import Machine, covers, eventually
 from compat.server import port_pick
-from tarn_cluster.link import Address, Link
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.connection.link import Address, Link
+from tarn_cluster.planning.check.trouble import Trouble
 
 
 class Credentials(advice.Scenarios):

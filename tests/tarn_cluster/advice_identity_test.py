@@ -10,9 +10,9 @@ from typing import Sequence, Set, Tuple
 import advice
 from advice import Machine, covers, eventually
 from compat.server import port_pick
-from tarn_cluster.link import Access, Link, NodeError
-from tarn_cluster.node import parse_info
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.connection.link import Access, Link, NodeError
+from tarn_cluster.model.node import parse_info
+from tarn_cluster.planning.check.trouble import Trouble
 
 
 def copy_live(source: str, target: str, *ignored: str) -> None:

@@ -8,9 +8,10 @@ import advice
 from advice import Machine, covers, eventually
 from compat.cluster import FUNCTION
 from compat.server import REDIS_SERVER, port_pick
-from tarn_cluster import members, recovery
-from tarn_cluster.link import NodeError
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.connection.link import NodeError
+from tarn_cluster.planning.check.trouble import Trouble
+from tarn_cluster.subcommands.common import members
+from tarn_cluster.subcommands.recover import recovery
 
 QUORUM = "write-quorum 2"
 

@@ -9,10 +9,11 @@ from unittest import mock
 import advice
 from advice import Machine, covers, eventually
 from compat.server import port_pick
-from tarn_cluster import members, recovery
-from tarn_cluster.link import Access, NodeError
-from tarn_cluster.restore import slot_of
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.connection.link import Access, NodeError
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.planning.check.trouble import Trouble
+from tarn_cluster.subcommands.common import members
+from tarn_cluster.subcommands.recover import recovery
 
 
 class Peers(advice.Scenarios):

@@ -12,9 +12,9 @@ from urllib.request import ProxyHandler, build_opener
 import advice
 from advice import Machine, covers, eventually
 from compat.server import port_pick
-from tarn_cluster.link import Access, Address, Link, NodeError, Word
-from tarn_cluster.restore import slot_of
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.connection.link import Access, Address, Link, NodeError, Word
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.planning.check.trouble import Trouble
 
 TIMEOUT = "cluster-node-timeout 1000"
 # These options would let a node that is merely cut off serve reads.

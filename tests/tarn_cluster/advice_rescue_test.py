@@ -11,11 +11,11 @@ from typing import List, Sequence, Tuple
 
 from advice import TARN_SERVER, Machine, covers, eventually
 from site_scenarios import SiteScenarios
-from tarn_cluster.cluster import read_cluster
-from tarn_cluster.link import NodeError
-from tarn_cluster.restore import slot_of
-from tarn_cluster.site_plans import plan_promotion
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.connection.link import NodeError
+from tarn_cluster.model.cluster import read_cluster
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.planning.check.trouble import Trouble
+from tarn_cluster.subcommands.site.site_plans import plan_promotion
 
 LIBRARY = "#!lua name=kept\nredis.register_function('kept', function() return 1 end)"
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import advice
 from advice import Machine, covers, eventually
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.planning.check.trouble import Trouble
 
 LARGE = b"x" * 20000
 SEGMENTS = "log/*[0-9]*"

@@ -2,7 +2,7 @@
 
 from advice import covers, eventually
 from site_scenarios import EAST, SiteScenarios
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.planning.check.trouble import Trouble
 
 CUT, HEALED = "cluster-secret wrong", "cluster-secret right"
 

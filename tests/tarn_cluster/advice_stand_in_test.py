@@ -6,8 +6,8 @@ from typing import List
 import advice
 from advice import Machine, covers, eventually
 from compat.server import port_pick
-from tarn_cluster.restore import slot_of
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.planning.check.trouble import Trouble
 
 QUORUM = "write-quorum 2"
 

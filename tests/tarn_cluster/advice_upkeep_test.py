@@ -8,10 +8,10 @@ from typing import List
 import advice
 from advice import Machine, covers, eventually
 from compat.server import REDIS_SERVER, port_pick
-from tarn_cluster.fence import Fence, Stage
-from tarn_cluster.link import Access, Address, Link
-from tarn_cluster.restore import slot_of
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.connection.link import Access, Address, Link
+from tarn_cluster.model.fence import Fence, Stage
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.planning.check.trouble import Trouble
 
 COLD = ("maxmemory 16mb", "cold-size-max 1gb")
 LARGE = b"x" * 20000

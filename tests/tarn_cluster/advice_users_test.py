@@ -9,8 +9,8 @@ from typing import List
 import advice
 from advice import Machine, covers, eventually
 from site_scenarios import SiteScenarios
-from tarn_cluster.link import Access, Link, PasswordError
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.connection.link import Access, Link, PasswordError
+from tarn_cluster.planning.check.trouble import Trouble
 
 
 def accepts(node: Machine, user: str, password: str) -> bool:

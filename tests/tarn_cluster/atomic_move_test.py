@@ -10,13 +10,14 @@ from typing import Any, Callable, Iterator, List, Sequence, Tuple
 from unittest import mock
 
 from compat.cluster import Node, serves, wait_until
-from tarn_cluster import atomic_move, verbs
-from tarn_cluster.atomic_move import AtomicMover, NotOffered, why_not_atomic
-from tarn_cluster.jobs import DIALECTS, Dialect, find_dialect
-from tarn_cluster.link import Access, Address, Link, NodeError, Refusal, Word
+from tarn_cluster.connection.link import Access, Address, Link, NodeError, Refusal, Word
 from tarn_cluster.main import main
-from tarn_cluster.members import create, new_nodes
-from tarn_cluster.plan import SLOTS, Move
+from tarn_cluster.model.jobs import DIALECTS, Dialect, find_dialect
+from tarn_cluster.model.slots import SLOTS, Move
+from tarn_cluster.subcommands.common import atomic_move
+from tarn_cluster.subcommands.common.atomic_move import AtomicMover, NotOffered, why_not_atomic
+from tarn_cluster.subcommands.common.members import create, new_nodes
+from tarn_cluster.subcommands.topology import verbs
 
 from backup_test import WHOLE
 from cluster_test import LATER_SERVERS, OPEN_SLOT, TARN_SERVER, TOP

@@ -16,11 +16,11 @@ from advice import TOP, eventually
 from mock_bucket import MockBucket, Refusal, Request
 from restore_test import REFUSED
 from s3_server import rclone
-from tarn_cluster.backup import UnknownFormat, parse_description
-from tarn_cluster.retry import TransientError
-from tarn_cluster.s3_options import VERSION_FOR_CRYPT, VERSION_WITHOUT_LIMITS, configure_s3
-from tarn_cluster.storage import RemoteStorage
-from tarn_cluster.undo_job import UndoJob
+from tarn_cluster.subcommands.backup.backup import UnknownFormat, parse_description
+from tarn_cluster.subcommands.backup.retry import TransientError
+from tarn_cluster.subcommands.backup.s3_options import VERSION_FOR_CRYPT, VERSION_WITHOUT_LIMITS, configure_s3
+from tarn_cluster.subcommands.backup.storage import RemoteStorage
+from tarn_cluster.subcommands.undo.undo_job import UndoJob
 from undo_test import Tools
 
 URL = "s3://bucket/x"
@@ -43,7 +43,7 @@ class InstalledRclone(Tools):
         self.version = tuple(map(int, re.findall(r"\d+", subprocess.check_output(["rclone", "version"], text=True))[:2]))
         self.node = self.start()
         self.node.ask("SET", "key", os.urandom(200_000))
-        self.patch("tarn_cluster.retry.DELAY_SECONDS_MIN", 0)
+        self.patch("tarn_cluster.subcommands.backup.retry.DELAY_SECONDS_MIN", 0)
         os.environ["RCLONE_LOW_LEVEL_RETRIES"] = "1"    # The tool must retry by itself.
 
     def patch(self, name: str, value: object) -> None:
@@ -121,7 +121,7 @@ class InstalledRclone(Tools):
                                                   "--yes", "--replace"))
 
     def test_a_lasting_503_ends_the_retries(self) -> None:
-        self.patch("tarn_cluster.retry.RETRY_SECONDS", 0)
+        self.patch("tarn_cluster.subcommands.backup.retry.RETRY_SECONDS", 0)
         self.bucket.refuse = lambda _: BUSY
         self.assertRaisesRegex(TransientError, "SlowDown", RemoteStorage(URL).list, "s3://bucket")
 
@@ -165,8 +165,8 @@ class Pauses(Tools):
                 else:
                     eventually(lambda: "did not read any data" in node.server.log_tail())
         bucket.refuse = pause_once
-        with mock.patch("tarn_cluster.backup.PAUSE_SECONDS_MIN", 0), mock.patch("tarn_cluster.retry.DELAY_SECONDS_MIN", 0), \
-                mock.patch("tarn_cluster.undo_job.UndoJob", jobs):
+        with mock.patch("tarn_cluster.subcommands.backup.backup.PAUSE_SECONDS_MIN", 0), mock.patch("tarn_cluster.subcommands.backup.retry.DELAY_SECONDS_MIN", 0), \
+                mock.patch("tarn_cluster.subcommands.undo.undo_job.UndoJob", jobs):
             for words in [], ["--at", "now"]:
                 bucket.objects.clear()
                 bucket.requests.clear()
@@ -199,7 +199,7 @@ class Pauses(Tools):
         storage = RemoteStorage(URL)
         storage.write(f"{URL}/file", b"text")
         self.assertEqual(storage.list(URL), {"file": 4})
-        with mock.patch("tarn_cluster.rclone.ANSWER_SECONDS_MAX", 1e-6):
+        with mock.patch("tarn_cluster.subcommands.backup.rclone.ANSWER_SECONDS_MAX", 1e-6):
             self.assertEqual((storage.list(URL), storage.read(f"{URL}/file")), ({"file": 4}, b"text"))
             storage.delete(f"{URL}/file")
         self.assertEqual(bucket.objects, {})

@@ -9,7 +9,7 @@ from unittest import mock
 
 from compat.cluster import wait_until
 from restore_test import REFUSED
-from tarn_cluster.link import Access
+from tarn_cluster.connection.link import Access
 from undo_test import DATA, IN_CLUSTER, Tools
 
 HASH = hashlib.sha256(b"secret").hexdigest()

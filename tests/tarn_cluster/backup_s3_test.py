@@ -13,9 +13,9 @@ from advice import PATIENCE_SECONDS
 from compat.server import REDIS_SERVER
 from restore_test import REFUSED
 from s3_server import Proxy, rclone, start_s3
-from tarn_cluster.rdb import FileError
-from tarn_cluster.restore_by_batches import BatchRestore
-from tarn_cluster.storage import RemoteStorage
+from tarn_cluster.subcommands.backup.rdb import FileError
+from tarn_cluster.subcommands.backup.restore_by_batches import BatchRestore
+from tarn_cluster.subcommands.backup.storage import RemoteStorage
 from undo_test import TOP, Tools
 
 SERIES = "s3://bucket/tarn"
@@ -33,7 +33,7 @@ class S3(Tools):
     def test_a_lost_cluster_is_restored_despite_interrupted_transfers(self) -> None:
         proxy = start_s3(self, Path(self.folder, "s3"))
         for name in "RETRY_SECONDS", "DELAY_SECONDS_MIN":
-            patch = mock.patch(f"tarn_cluster.retry.{name}", 0)
+            patch = mock.patch(f"tarn_cluster.subcommands.backup.retry.{name}", 0)
             patch.start()
             self.addCleanup(patch.stop)
         self.create(2)
@@ -49,7 +49,7 @@ class S3(Tools):
             self.assertIn("'mistyped' does not exist", self.tool("backup", url, status=REFUSED))
         subprocess.run([*TOOL, "backup", SERIES, "--keep=1", f"--node={self.nodes[0]}"], check=True, stdout=subprocess.DEVNULL)
         self.interrupt_uploads(proxy)
-        with mock.patch("tarn_cluster.backup_series.ABANDONED_SECONDS", 0):
+        with mock.patch("tarn_cluster.subcommands.backup.backup_series.ABANDONED_SECONDS", 0):
             self.assertIn("Deleted 1 old backup.", self.tool("backup", SERIES, "--keep", 1, "--at", "now"))
         self.assertEqual(list(map(os.path.basename, files())), ["cluster.json", "config.json", "shard-1.rdb", "shard-2.rdb"])
         while self.nodes:

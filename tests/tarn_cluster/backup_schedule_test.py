@@ -16,11 +16,11 @@ from compat.server import port_pick
 from restore_test import REFUSED
 from s3_server import isolate_rclone
 from site_scenarios import SiteScenarios
-from tarn_cluster import backup
-from tarn_cluster.backup_draft import Draft, locked
-from tarn_cluster.backup_status import DUE_FIELD, SUCCESS_FIELD
-from tarn_cluster.node import named_fields
-from tarn_cluster.rclone import Rclone, UnresponsiveError
+from tarn_cluster.model.node import named_fields
+from tarn_cluster.subcommands.backup import backup
+from tarn_cluster.subcommands.backup.backup_draft import Draft, locked
+from tarn_cluster.subcommands.backup.backup_status import DUE_FIELD, SUCCESS_FIELD
+from tarn_cluster.subcommands.backup.rclone import Rclone, UnresponsiveError
 
 SINGLE = "cluster-enabled no"
 # The manual of version 0.4.0 has these rules.
@@ -86,13 +86,13 @@ class Backups(SiteScenarios):
         self.assertTrue(os.path.exists("here:name/cluster.json"))
 
     def test_an_unresponsive_endpoint_is_reported(self) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as silent, mock.patch("tarn_cluster.rclone.ANSWER_SECONDS_MAX", 0.3):
+        with socket.create_server(("127.0.0.1", 0)) as silent, mock.patch("tarn_cluster.subcommands.backup.rclone.ANSWER_SECONDS_MAX", 0.3):
             isolate_rclone(self, {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
                                   "AWS_ENDPOINT_URL": f"http://127.0.0.1:{silent.getsockname()[1]}"})
             self.assertIn("endpoint did not respond", self.backup(self.start(SINGLE), "S3://bucket/x", status=REFUSED))
 
     def test_a_refused_first_connection_is_reported_without_waiting(self) -> None:
-        with socket.socket() as closed, mock.patch("tarn_cluster.retry.time") as clock:
+        with socket.socket() as closed, mock.patch("tarn_cluster.subcommands.backup.retry.time") as clock:
             closed.bind(("127.0.0.1", 0))
             clock.monotonic.side_effect = AssertionError("the request was retried")
             isolate_rclone(self, {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
@@ -105,7 +105,7 @@ class Backups(SiteScenarios):
                                   "AWS_ENDPOINT_URL": f"http://127.0.0.1:{silent.getsockname()[1]}"})
             url = "s3://bucket/x"
             remote = Rclone(url)
-            with mock.patch("tarn_cluster.rclone.STALL_SECONDS_MAX", 0.3):
+            with mock.patch("tarn_cluster.subcommands.backup.rclone.STALL_SECONDS_MAX", 0.3):
                 for size_bytes in 1, 64 << 20:      # The small upload stalls after its last write.
                     with self.assertRaises(UnresponsiveError), remote.upload(url, size_bytes) as pipe:
                         pipe.write(bytes(size_bytes))
@@ -202,7 +202,7 @@ class Backups(SiteScenarios):
             self.freeze([node])
             os.kill(os.getpid(), signal.SIGTERM)
             return fetch(*args, **options)
-        with mock.patch.object(backup, "fetch", fetch_after_signal), mock.patch("tarn_cluster.rdb.SILENCE_SECONDS_MAX", None):
+        with mock.patch.object(backup, "fetch", fetch_after_signal), mock.patch("tarn_cluster.subcommands.backup.rdb.SILENCE_SECONDS_MAX", None):
             self.assertIn("no backup was created", self.backup(node, "new", status=1))
         self.assertEqual(os.listdir(), [])
 

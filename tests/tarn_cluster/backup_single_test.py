@@ -13,7 +13,7 @@ from pathlib import Path
 from compat.cluster import wait_until
 from compat.server import REDIS_SERVER
 from restore_test import LIBRARY, MANY, REFUSED, rdb_file, rdb_string
-from tarn_cluster.restore import slot_of
+from tarn_cluster.model.slots import slot_of
 from undo_test import DATA, TARN_SERVER, TOP, Node, Tools
 
 EXPIRY_MS = 4_000_000_000_123

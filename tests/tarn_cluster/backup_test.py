@@ -11,10 +11,10 @@ import threading
 import unittest
 from unittest import mock
 
-from tarn_cluster.backup import Backup, Shard, Source, read_backup, sources, verify
-from tarn_cluster.link import Access, Address, NodeError
-from tarn_cluster.rdb import fetch
-from tarn_cluster.restore import slot_of
+from tarn_cluster.connection.link import Access, Address, NodeError
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.subcommands.backup.backup import Backup, Shard, Source, read_backup, sources, verify
+from tarn_cluster.subcommands.backup.rdb import fetch
 
 from reading_test import A, B, C, NODES, cluster
 
@@ -103,7 +103,7 @@ class Fetching(unittest.TestCase):
             primary.address, replica.address = fake.address, fake.address
             primary.info["master_repl_offset"], replica.info["slave_repl_offset"] = "101", "100"
             job = Backup(nodes, os.path.join(top, "new"), [Source(primary.slots, (replica, primary))])
-            with mock.patch("tarn_cluster.backup.CATCH_UP_SECONDS_MAX", -1), mock.patch.object(job, "_conclude", dict):
+            with mock.patch("tarn_cluster.subcommands.backup.backup.CATCH_UP_SECONDS_MAX", -1), mock.patch.object(job, "_conclude", dict):
                 job.run()
             self.assertIn("lacks the latest writes", "".join(job.notes))
 

@@ -9,9 +9,10 @@ import subprocess
 import unittest
 from typing import List
 
-from tarn_cluster.balance_board import NOBODY, Problem, Tolerance
-from tarn_cluster.balance_plan import balance_plan
-from tarn_cluster.plan import SLOTS, Holder, rebalance
+from tarn_cluster.model.slots import SLOTS, Holder
+from tarn_cluster.planning.balance_board import NOBODY, Problem, Tolerance
+from tarn_cluster.planning.balance_plan import balance_plan
+from tarn_cluster.planning.plan import rebalance
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.path.dirname(os.environ.get("TARN_SERVER", os.path.join(TOP, "build", "test", "tarn-server")))

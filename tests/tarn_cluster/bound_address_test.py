@@ -9,8 +9,8 @@ from typing import Set
 
 from compat.cluster import wait_until
 from compat.server import die_with_parent, port_pick
-from tarn_cluster.link import Access, Address, Link, NodeError
-from tarn_cluster.node import read_nodes
+from tarn_cluster.connection.link import Access, Address, Link, NodeError
+from tarn_cluster.model.node import read_nodes
 from undo_test import ANSWER_SECONDS_MAX, IN_CLUSTER, TARN_SERVER
 
 

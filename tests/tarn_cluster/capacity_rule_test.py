@@ -7,7 +7,7 @@ import unittest
 from dataclasses import astuple
 
 from balance_test import BUILD
-from tarn_cluster import capacity as rule
+from tarn_cluster.model import capacity as rule
 
 
 def random_node(source: random.Random) -> rule.Capacity:

@@ -13,16 +13,16 @@ from unittest import mock
 import sizing_test
 import undo_test
 from compat.cluster import wait_until
-from tarn_cluster import capacity_plans, reassignment
-from tarn_cluster.atomic_move import AtomicMover
-from tarn_cluster.capacity import Capacity, Fit, Policy, Verdict, capacity_judge, info_with
-from tarn_cluster.capacity_plans import Shortage
-from tarn_cluster.cluster import Cluster, read_cluster
-from tarn_cluster.findings import remedy_of
-from tarn_cluster.link import Access, Address, NodeError
-from tarn_cluster.node import Node, own_row, owners_of
-from tarn_cluster.plan import ANCHOR, Move
-from tarn_cluster.settings import OPTION, setting_of
+from tarn_cluster.connection.link import Access, Address, NodeError
+from tarn_cluster.model.capacity import Capacity, Fit, Policy, Verdict, capacity_judge, info_with
+from tarn_cluster.model.cluster import Cluster, read_cluster
+from tarn_cluster.model.node import Node, own_row, owners_of
+from tarn_cluster.model.settings import OPTION, setting_of
+from tarn_cluster.model.slots import ANCHOR, Move
+from tarn_cluster.planning import capacity_plans, reassignment
+from tarn_cluster.planning.capacity_plans import Shortage
+from tarn_cluster.planning.check.findings import remedy_of
+from tarn_cluster.subcommands.common.atomic_move import AtomicMover
 
 MIB = 1 << 20
 REFUSED = 69
@@ -193,7 +193,7 @@ class Plans(unittest.TestCase):
                 ("Connection lost", True, False), ("Connection lost", False, True)):
             mover = AtomicMover(cluster, [self.MERGE], [], print, lacks_space)
             with mock.patch.object(mover, "_look", side_effect=NodeError(error)), self.assertRaises(NodeError) as raised, \
-                    mock.patch("tarn_cluster.atomic_move.PATIENCE_SECONDS", 0):
+                    mock.patch("tarn_cluster.subcommands.common.atomic_move.PATIENCE_SECONDS", 0):
                 mover.run()
             self.assertEqual("--key-by-key" in str(raised.exception), is_advised, error)
 
@@ -416,6 +416,6 @@ class Scale(Servers):
         def abort(*_: object) -> None:
             during.append(primary.ask("CONFIG", "GET", "cluster-replica-no-failover")[1])
             raise NodeError("the connection was lost")
-        with mock.patch("tarn_cluster.members.forget", abort):
+        with mock.patch("tarn_cluster.subcommands.common.members.forget", abort):
             self.scale(pods, "--yes", "--force", status=REFUSED)
         self.assertEqual([*during, primary.ask("CONFIG", "GET", "cluster-replica-no-failover")[1]], [b"yes", b"no"])

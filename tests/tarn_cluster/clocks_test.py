@@ -16,10 +16,10 @@ from unittest import mock
 from advice import Faults, build_injector
 from compat.cluster import wait_until
 from compat.server import port_pick
-from tarn_cluster.link import Access, Address, Link
-from tarn_cluster.node import own_row
-from tarn_cluster.restore import slot_of
-from tarn_cluster.undo_clocks import went_back
+from tarn_cluster.connection.link import Access, Address, Link
+from tarn_cluster.model.node import own_row
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.subcommands.undo.undo_clocks import went_back
 from undo_test import ANSWER_SECONDS_MAX, DATA, IN_CLUSTER, TARN_SERVER, Node, Tools
 
 HOUR = 3600
@@ -190,7 +190,7 @@ class Clocks(ShiftedClocks):
         moment, warning = self.moment(), f"{node} does not record clock changes"
         node.ask("FLUSHALL")
         self.assertNotIn(warning, self.tool("diff", "--at", moment))
-        with mock.patch("tarn_cluster.undo_points.OFFSET", "absent"):    # Older versions lack this INFO field.
+        with mock.patch("tarn_cluster.subcommands.undo.undo_points.OFFSET", "absent"):    # Older versions lack this INFO field.
             self.assertNotIn(warning, self.tool("diff", "--before", "FLUSHALL"))
             self.assertIn(warning, self.tool("diff", "--at", moment, "--json"))
             self.assertIn(warning, self.tool("backup", os.path.join(self.folder, "at"), "--at", moment))

@@ -15,18 +15,19 @@ from unittest import mock
 from cluster_test import LATER_SERVERS, TARN_SERVER, TOP, Client
 from compat.cluster import FUNCTION, Node, wait_until
 from compat.server import REDIS_SERVER, Server, port_pick
-from tarn_cluster import cluster_move, fence, follow_copier
-from tarn_cluster.cluster_move import Choices, ClusterMove
-from tarn_cluster.comparison import Comparison
-from tarn_cluster.fence import Fence, Stage, write_through
-from tarn_cluster.findings import findings
-from tarn_cluster.follow_copier import FollowCopier
-from tarn_cluster.key_copier import KeyCopier
-from tarn_cluster.link import Access, Address, DatabaseLink, Link, NodeError, Refusal
-from tarn_cluster.restore import slot_of
-from tarn_cluster.settings import read_settings
-from tarn_cluster.side import Side
-from tarn_cluster.wire import Wire
+from tarn_cluster.connection.link import Access, Address, DatabaseLink, Link, NodeError, Refusal
+from tarn_cluster.connection.wire import Wire
+from tarn_cluster.model import fence
+from tarn_cluster.model.fence import Fence, Stage, write_through
+from tarn_cluster.model.settings import read_settings
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.move_from_redis import cluster_move, follow_copier
+from tarn_cluster.move_from_redis.cluster_move import Choices, ClusterMove
+from tarn_cluster.move_from_redis.comparison import Comparison
+from tarn_cluster.move_from_redis.follow_copier import FollowCopier
+from tarn_cluster.move_from_redis.key_copier import KeyCopier
+from tarn_cluster.move_from_redis.side import Side
+from tarn_cluster.planning.check.findings import findings
 from tls_test import WithCertificates
 
 LISTS = 20
@@ -237,7 +238,7 @@ class OverAndBack(TwoClusters):
         self.redis = self.start(REDIS_SERVER, (0,))
         self.tarn = self.start(TARN_SERVER, (0, 8000), 0, "cluster-standalone-port {port}\n")
         self.assertIn("Redis has 1 shard, but Tarn has 2", self.tool(status=69))
-        with mock.patch("tarn_cluster.side.Server.option", return_value="auto"), \
+        with mock.patch("tarn_cluster.move_from_redis.side.Server.option", return_value="auto"), \
                 self.assertRaisesRegex(NodeError, "rebalancing"):
             self.new_move(True)
         front = Address("127.0.0.1", int(ask(self.tarn[0], "CONFIG", "GET", "cluster-standalone-port")[1]))

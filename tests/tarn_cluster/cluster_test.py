@@ -17,7 +17,7 @@ import redis
 from compat.cluster import Node, serves, wait_until
 from compat.resp import Connection
 from compat.server import REDIS_SERVER, port_pick
-from tarn_cluster.link import Access, Address, Link, NodeError, Refusal
+from tarn_cluster.connection.link import Access, Address, Link, NodeError, Refusal
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 SLOTS = 16384

@@ -6,8 +6,8 @@ from typing import List
 import sizing_test
 import undo_test
 from compat.cluster import wait_until
-from tarn_cluster import footprint
-from tarn_cluster.node import own_row
+from tarn_cluster.model.node import own_row
+from tarn_cluster.subcommands.diagnostics import footprint
 
 WITH_COLD = ("--maxmemory", "16mb", "--cold-size-max", "1gb")
 KEYS = 6000

@@ -24,10 +24,10 @@ from cluster_test import LATER_SERVERS
 from compat.server import REDIS_SERVER, port_pick
 from data_set import Contents, DataSet
 from site_scenarios import EAST, WEST, SiteScenarios
-from tarn_cluster import move_from_redis
-from tarn_cluster.backup_moment import ExportError
-from tarn_cluster.link import Access, Address
-from tarn_cluster.wire import Wire
+from tarn_cluster.connection.link import Access, Address
+from tarn_cluster.connection.wire import Wire
+from tarn_cluster.move_from_redis import main as move_from_redis
+from tarn_cluster.subcommands.backup.backup_moment import ExportError
 
 REDIS = [REDIS_SERVER, *LATER_SERVERS][-1]
 SINGLE = "cluster-enabled no"
@@ -121,7 +121,7 @@ class CompleteData(SiteScenarios):
         """The targets have other shards, and shard other databases."""
         self.populate(nodes[0])
         self.advance(nodes[0])
-        with mock.patch("tarn_cluster.backup_verbs.present_backup", side_effect=ExportError("separate snapshots")):
+        with mock.patch("tarn_cluster.subcommands.backup.backup_verbs.present_backup", side_effect=ExportError("separate snapshots")):
             self.tool("backup", f"{self.folder}/plain", "--node", nodes[0])
         self.tool("backup", f"{self.folder}/now", "--node", nodes[0], *["--at", "now"] * (len(nodes) == 1))
         self.tool("backup", f"{self.folder}/earlier", "--at", self.damage(nodes[0]), "--node", nodes[0])

@@ -9,8 +9,8 @@ import sizing_test
 import undo_test
 from compat.cluster import wait_until
 from compat.server import port_pick
-from tarn_cluster.link import Access, Address, Link
-from tarn_cluster.node import named_fields, own_row, parse_info
+from tarn_cluster.connection.link import Access, Address, Link
+from tarn_cluster.model.node import named_fields, own_row, parse_info
 
 COMPRESSING = ("--maxmemory", "12mb", "--value-compression", "yes")
 IN_CLUSTER = (*undo_test.IN_CLUSTER, "--cluster-shared-config", "yes")

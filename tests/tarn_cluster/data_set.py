@@ -13,8 +13,8 @@ import time
 from dataclasses import dataclass, replace
 from typing import Any, Iterator
 
-from tarn_cluster.link import Refusal
-from tarn_cluster.wire import Command, Wire
+from tarn_cluster.connection.link import Refusal
+from tarn_cluster.connection.wire import Command, Wire
 
 FAR_MS = 4_102_444_800_123
 # The slots of these hash tags are 3300 and 15495, so they are on different shards.

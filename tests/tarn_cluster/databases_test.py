@@ -6,10 +6,9 @@ from typing import Dict, Tuple
 
 import undo_test
 from compat.cluster import wait_until
-from tarn_cluster.link import Access, DatabaseLink
-from tarn_cluster.node import own_row
-from tarn_cluster.plan import ANCHOR
-from tarn_cluster.restore import slot_of
+from tarn_cluster.connection.link import Access, DatabaseLink
+from tarn_cluster.model.node import own_row
+from tarn_cluster.model.slots import ANCHOR, slot_of
 
 SPREAD = 2
 WHOLE = 20                      # more than a server has by default

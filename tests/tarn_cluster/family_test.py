@@ -11,9 +11,9 @@ import tls_test
 import undo_test
 from compat.cluster import wait_until
 from compat.server import Server, port_pick
-from tarn_cluster.link import PASSWORD_VARIABLES, Access, Address, Link
-from tarn_cluster.suggestion import suggest
-from tarn_cluster.times import parse_time
+from tarn_cluster.connection.link import PASSWORD_VARIABLES, Access, Address, Link
+from tarn_cluster.connection.suggestion import suggest
+from tarn_cluster.model.times import parse_time
 
 BUILT = os.path.dirname(undo_test.TARN_SERVER)
 UTILS = os.path.join(undo_test.TOP, "utils")
@@ -103,7 +103,7 @@ class Family(undo_test.Tools):
 
     def test_later_versions_of_redis_py_are_told_to_speak_resp2(self) -> None:
         for version, protocol in ((4, None), (5, 2), (8, 2)):
-            with mock.patch("redis.VERSION", (version, 0, 0)), mock.patch("tarn_cluster.link._Connection") as connection:
+            with mock.patch("redis.VERSION", (version, 0, 0)), mock.patch("tarn_cluster.connection.link._Connection") as connection:
                 Link(Address("127.0.0.1", 1), Access())
             self.assertEqual(connection.call_args.kwargs.get("protocol"), protocol)
 

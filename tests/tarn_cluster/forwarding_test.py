@@ -9,11 +9,11 @@ from typing import List
 import undo_test
 from compat.cluster import lock_run_ports, wait_until
 from compat.server import port_pick
-from tarn_cluster.cluster import read_cluster
-from tarn_cluster.forwarding import NO_PORTS, traffic_lines, troubles
-from tarn_cluster.link import Access, Address, Link, NodeError
-from tarn_cluster.node import own_row
-from tarn_cluster.plan import ANCHOR
+from tarn_cluster.connection.link import Access, Address, Link, NodeError
+from tarn_cluster.model.cluster import read_cluster
+from tarn_cluster.model.node import own_row
+from tarn_cluster.model.slots import ANCHOR
+from tarn_cluster.planning.check.forwarding import NO_PORTS, traffic_lines, troubles
 
 
 class Forwarding(undo_test.Tools):

@@ -15,12 +15,12 @@ from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, port_pick
 from foreign_data_test import number, primary_of, records, server_log
 from restore_test import rdb_string
-from tarn_cluster import move_from_redis
-from tarn_cluster.index_copy import IndexCopy
-from tarn_cluster.index_info import IndexInfo, creation_of, read_indexes
-from tarn_cluster.link import Access, Address, Link, Refusal
-from tarn_cluster.node import named_fields, parse_info
-from tarn_cluster.wire import encode
+from tarn_cluster.connection.link import Access, Address, Link, Refusal
+from tarn_cluster.connection.wire import encode
+from tarn_cluster.model.index_info import IndexInfo, creation_of, read_indexes
+from tarn_cluster.model.node import named_fields, parse_info
+from tarn_cluster.move_from_redis import main as move_from_redis
+from tarn_cluster.move_from_redis.index_copy import IndexCopy
 from undo_test import IN_CLUSTER, Node, Tools
 
 FULL = (b"ON HASH PREFIX 2 a: b: SCORE 0.5 STOPWORDS 2 bar foo SCHEMA t AS title TEXT WEIGHT 2.5 NOSTEM SORTABLE UNF "
@@ -100,7 +100,7 @@ class IndexOperations(Tools):
         """Starts a Redis with one hash, for which the tool finds these indexes."""
         redis = self.start("--repl-diskless-sync-delay", "0", program=REDIS_SERVER)
         redis.ask("HSET", "key", "f", "red")
-        patch = mock.patch("tarn_cluster.index_copy.read_indexes", lambda _: indexes)
+        patch = mock.patch("tarn_cluster.move_from_redis.index_copy.read_indexes", lambda _: indexes)
         patch.start()
         self.addCleanup(patch.stop)
         return redis
@@ -159,7 +159,7 @@ class IndexOperations(Tools):
         redis, tarn = self.start_redis(indexes), self.start()
         tarn.ask("ACL", "SETUSER", "default", "-ft.create")
         # The index appears during the copy.
-        with mock.patch("tarn_cluster.server_move.ServerMove._verify", lambda _: indexes.append(TAGS)):
+        with mock.patch("tarn_cluster.move_from_redis.server_move.ServerMove._verify", lambda _: indexes.append(TAGS)):
             self.assertRegex(self.move(redis, tarn, status=69), "(?s)Clients must use.*all keys were migrated.*NOPERM.*FT.CREATE tags")
         tarn.ask_in_turn([("ACL", "SETUSER", "default", "+ft.create"), ("FT.CREATE", "tags", "SCHEMA", "other", "TAG")])
         self.assertIn("another index with this name", self.move(redis, tarn, "--indexes-only", status=69))

@@ -9,7 +9,7 @@ from typing import Any, Dict, List, Tuple
 
 from compat.cluster import wait_until
 from compat.server import port_pick
-from tarn_cluster.link import Access, Address, Link
+from tarn_cluster.connection.link import Access, Address, Link
 from undo_test import ANSWER_SECONDS_MAX, DATA, TOP, Tools
 
 IN_CLUSTER = ("--cluster-enabled", "yes", "--cluster-node-timeout", "4000")

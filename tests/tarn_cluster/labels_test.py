@@ -14,9 +14,9 @@ from advice import TOP
 from compat.cluster import wait_until
 from peer_nodes import PASSWORD, Peer, PeersCase
 from reading_test import A, B, C, cluster
-from tarn_cluster.labels import Names, letter_rank, lettered
-from tarn_cluster.risk_notes import risk_notes
-from tarn_cluster.verbs import Run
+from tarn_cluster.model.labels import Names, letter_rank, lettered
+from tarn_cluster.planning.check.risk_notes import risk_notes
+from tarn_cluster.subcommands.topology.verbs import Run
 
 PAIR = (f"{A} 10.0.0.1:7000@17000 myself,master - 0 0 1 connected 0-16383\n"
         f"{B} 10.0.0.2:7000@17000 slave {A} 0 0 1 connected\n")

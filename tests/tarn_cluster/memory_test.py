@@ -10,8 +10,8 @@ from unittest import mock
 
 from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, port_pick
-from tarn_cluster.link import Access, Address, Link
-from tarn_cluster.node import named_fields
+from tarn_cluster.connection.link import Access, Address, Link
+from tarn_cluster.model.node import named_fields
 from undo_test import DATA, IN_CLUSTER, Node, Tools
 
 MIB = 1 << 20

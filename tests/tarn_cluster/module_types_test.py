@@ -14,10 +14,10 @@ from compat.cluster import wait_until
 from compat.server import REDIS_SERVER
 from foreign_data_test import server_log
 from restore_test import rdb_file, rdb_string
-from tarn_cluster.fingerprint import read_fingerprints
-from tarn_cluster.link import Access, Link, NodeError, Word
-from tarn_cluster.source_types import check_types
-from tarn_cluster.wire import Wire, encode
+from tarn_cluster.connection.link import Access, Link, NodeError, Word
+from tarn_cluster.connection.wire import Wire, encode
+from tarn_cluster.move_from_redis.fingerprint import read_fingerprints
+from tarn_cluster.move_from_redis.source_types import check_types
 from undo_test import IN_CLUSTER, TARN_SERVER, TOP, Node, Tools
 
 SCHEMA = ("PREFIX", 1, "doc:", "SCHEMA", "n", "NUMERIC")

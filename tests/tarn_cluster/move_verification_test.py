@@ -8,10 +8,10 @@ from cluster_test import TARN_SERVER
 from compat.server import REDIS_SERVER
 from sentinel_move_test import NAME
 from shard_move_test import Setup, at
-from tarn_cluster import cluster_move, comparison, move_from_redis, server_move
-from tarn_cluster.cluster_fit import check_libraries
-from tarn_cluster.libraries import libraries_of, valkey_dependencies
-from tarn_cluster.link import Link, NodeError
+from tarn_cluster.connection.link import Link, NodeError
+from tarn_cluster.model.libraries import libraries_of, valkey_dependencies
+from tarn_cluster.move_from_redis import cluster_move, comparison, main as move_from_redis, server_move
+from tarn_cluster.move_from_redis.cluster_fit import check_libraries
 
 LIBRARY = "#!lua name=shop\nredis.register_function('sell', function() return 1 end)"
 # Loads only on the version of the server that is filled in.

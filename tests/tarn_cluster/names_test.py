@@ -11,8 +11,8 @@ from unittest import mock
 from advice import Machine, eventually
 from compat.server import port_pick
 from site_scenarios import SiteScenarios
-from tarn_cluster.link import Access, Address, Link
-from tarn_cluster.node import read_nodes
+from tarn_cluster.connection.link import Access, Address, Link
+from tarn_cluster.model.node import read_nodes
 
 OLD_ADDRESS = ("bind 127.0.0.1 127.0.0.12", "cluster-announce-ip 127.0.0.12", "cluster-announce-hostname localhost")
 NEW_ADDRESS = ("bind 127.0.0.1", 'cluster-announce-ip ""')

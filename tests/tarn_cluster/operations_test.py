@@ -43,6 +43,6 @@ class Operations(unittest.TestCase):
     def test_warnings_and_findings_are_quoted_as_they_are_written(self) -> None:
         """An operator searches the page for the words of a line."""
         for heading, pattern in (("Warnings in the log", "src/**/*.c"),
-                                 ("Findings of tarn-cluster check", "utils/tarn_cluster/f*.py")):
+                                 ("Findings of tarn-cluster check", "utils/tarn_cluster/planning/check/*.py")):
             source = read(pattern)
             self.assertEqual([text for text in quoted_under(heading) if text not in source], [])

@@ -5,11 +5,11 @@ import json
 import undo_test
 from compat.cluster import wait_until
 from compat.server import port_pick
-from tarn_cluster.cluster import read_cluster
-from tarn_cluster.forwarding import ordering_lines
-from tarn_cluster.link import Access, Address, Link
-from tarn_cluster.node import own_row
-from tarn_cluster.plan import ANCHOR
+from tarn_cluster.connection.link import Access, Address, Link
+from tarn_cluster.model.cluster import read_cluster
+from tarn_cluster.model.node import own_row
+from tarn_cluster.model.slots import ANCHOR
+from tarn_cluster.planning.check.forwarding import ordering_lines
 
 
 class Ordering(undo_test.Tools):

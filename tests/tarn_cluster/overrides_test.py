@@ -14,8 +14,8 @@ import undo_test
 from compat.cluster import wait_until
 from compat.resp import Closed, Connection
 from compat.server import die_with_parent, port_pick
-from tarn_cluster.link import Access, Address, Link, NodeError
-from tarn_cluster.node import parse_info
+from tarn_cluster.connection.link import Access, Address, Link, NodeError
+from tarn_cluster.model.node import parse_info
 
 USERS = "user old on >sesame-old ~* &* +@all\nuser shop on >sesame-shop ~shop:* +get\n"
 ALONE = "cluster-enabled yes\ncluster-shared-config yes\n"

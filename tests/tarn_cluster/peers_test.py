@@ -11,8 +11,8 @@ from http.client import HTTPConnection
 import redis
 from compat.cluster import wait_until
 from peer_nodes import PASSWORD, Peer, PeersCase
-from tarn_cluster.cluster import read_cluster
-from tarn_cluster.link import Access, Address, NodeError
+from tarn_cluster.connection.link import Access, Address, NodeError
+from tarn_cluster.model.cluster import read_cluster
 from undo_test import TARN_SERVER, TOP
 
 

@@ -12,7 +12,7 @@ from unittest import mock
 import advice
 from advice import Machine, eventually
 from compat.server import port_pick
-from tarn_cluster.link import Access, Link, NodeError, PasswordError
+from tarn_cluster.connection.link import Access, Link, NodeError, PasswordError
 
 RIGHTS = "~* &* +@all"
 ADMIN = f"user admin on >admin {RIGHTS}"

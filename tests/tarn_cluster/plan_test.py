@@ -3,7 +3,8 @@
 import random
 import unittest
 
-from tarn_cluster.plan import ALIKE, SLOTS, Holder, drain, fill, rebalance, take
+from tarn_cluster.model.slots import SLOTS, Holder
+from tarn_cluster.planning.plan import ALIKE, drain, fill, rebalance, take
 
 SEEDS = 30
 

@@ -8,17 +8,17 @@ from unittest import mock
 
 from rich.console import Console
 
-from tarn_cluster.cluster import Cluster, slot_load
-from tarn_cluster.effort import Amount, amount_of, plan_text, progress_text
-from tarn_cluster.findings import findings, not_survived, weaknesses
-from tarn_cluster.heal import unfinished
-from tarn_cluster.layout import Place, closeness, moves_apart, neediest_shard, shards_of, spare_moves
-from tarn_cluster.link import Access, Address, ip_address
-from tarn_cluster.node import Node, owners_of, parse_nodes, parse_slots, parse_zones, printable, slot_ranges
-from tarn_cluster.plan import Move
-from tarn_cluster.screen import as_json, show_status, slots_picture
-from tarn_cluster.trouble import Trouble
-from tarn_cluster.verbs import Run
+from tarn_cluster.connection.link import Access, Address, ip_address
+from tarn_cluster.model.cluster import Cluster, slot_load
+from tarn_cluster.model.effort import Amount, amount_of, plan_text, progress_text
+from tarn_cluster.model.node import Node, Place, owners_of, parse_nodes, parse_slots, parse_zones, printable, slot_ranges
+from tarn_cluster.model.slots import Move
+from tarn_cluster.planning.check.findings import findings, not_survived, weaknesses
+from tarn_cluster.planning.check.trouble import Trouble
+from tarn_cluster.planning.layout import closeness, moves_apart, neediest_shard, shards_of, spare_moves
+from tarn_cluster.subcommands.common.heal import unfinished
+from tarn_cluster.subcommands.common.screen import as_json, show_status, slots_picture
+from tarn_cluster.subcommands.topology.verbs import Run
 
 SEEDS = 200
 A, B, C = "a" * 40, "b" * 40, "c" * 40

@@ -10,16 +10,16 @@ from unittest import mock
 import advice
 from advice import eventually
 from compat.server import port_pick
-from tarn_cluster import recovery
-from tarn_cluster.cluster import Cluster
-from tarn_cluster.findings import of_settings
-from tarn_cluster.findings_membership import of_membership
-from tarn_cluster.findings_users import of_users
-from tarn_cluster.link import Access, Address, Link, NodeError, RejectedError, Word
-from tarn_cluster.node import Node, UserOverride, is_replacement, parse_nodes
-from tarn_cluster.recovery_plan import loss_lines, make_plan
-from tarn_cluster.survivors import Survivors, View
-from tarn_cluster.trouble import Trouble
+from tarn_cluster.connection.link import Access, Address, Link, NodeError, RejectedError, Word
+from tarn_cluster.model.cluster import Cluster
+from tarn_cluster.model.node import Node, UserOverride, is_replacement, parse_nodes
+from tarn_cluster.planning.check.findings import of_settings
+from tarn_cluster.planning.check.findings_membership import of_membership
+from tarn_cluster.planning.check.findings_users import of_users
+from tarn_cluster.planning.check.trouble import Trouble
+from tarn_cluster.subcommands.recover import recovery
+from tarn_cluster.subcommands.recover.recovery_plan import loss_lines, make_plan
+from tarn_cluster.subcommands.recover.survivors import Survivors, View
 
 
 def survivors(*copies: Dict[str, Any]) -> Survivors:

@@ -12,7 +12,7 @@ import site_scenarios
 import undo_test
 from advice import Machine, eventually
 from compat.server import port_pick
-from tarn_cluster.link import Access, Address, Link
+from tarn_cluster.connection.link import Access, Address, Link
 
 INCOMPLETE, UNAVAILABLE = os.EX_DATAERR, os.EX_UNAVAILABLE
 HOUR = 3600

@@ -17,9 +17,9 @@ import advice
 import site_scenarios
 from advice import Machine, eventually
 from compat.server import REDIS_SERVER, port_pick
-from tarn_cluster import report, report_node
-from tarn_cluster.link import Address, Link
-from tarn_cluster.report_redaction import KeyRange, command_text
+from tarn_cluster.connection.link import Address, Link
+from tarn_cluster.subcommands.diagnostics import report, report_node
+from tarn_cluster.subcommands.diagnostics.report_redaction import KeyRange, command_text
 
 SECRET = "sesame"
 KEY = "session:private"

@@ -11,13 +11,13 @@ from unittest import mock
 
 from capacity_test import MIB, cluster_of, described
 from compat.cluster import wait_until
-from tarn_cluster.cluster import read_info
-from tarn_cluster.link import Access, Link, NodeError, PasswordError
-from tarn_cluster.node import Node
-from tarn_cluster.option_risks import option_risks
-from tarn_cluster.output_limit import low_limit_advice
-from tarn_cluster.quorums import option_warnings
-from tarn_cluster.user_risks import login_changes, login_of
+from tarn_cluster.connection.link import Access, Link, NodeError, PasswordError
+from tarn_cluster.model.cluster import read_info
+from tarn_cluster.model.node import Node
+from tarn_cluster.model.output_limit import low_limit_advice
+from tarn_cluster.planning.option_risks import option_risks
+from tarn_cluster.planning.quorums import option_warnings
+from tarn_cluster.planning.user_risks import login_changes, login_of
 from undo_test import IN_CLUSTER, REDIS_SERVER, Tools
 
 LOCKOUT = "disables the last administrator"
@@ -152,7 +152,7 @@ class Servers(Tools):
                 return False
             return True
         wait_until("the worker enforces the new limit", is_evicted)
-        with mock.patch("tarn_cluster.cluster.read_info", read_much):
+        with mock.patch("tarn_cluster.model.cluster.read_info", read_much):
             self.tool("backup", f"{self.folder}/backup")
             self.assertNotIn("does not answer", self.tool("status"))
             self.assertIn("all nodes: 20\n", self.tool("config", "set", "maxmemory-clients", "20%", "--yes"))
@@ -173,7 +173,7 @@ class Servers(Tools):
             wait_until("the limit applies", lambda: low_limit_advice(node.address, Access()))
             command = re.escape(f"CONFIG {shlex.join(remedy)}")
             self.assertRegex(self.tool("config", "reset", name, "--dry-run"), f"Warning: .* only 32 bytes.*redis-cli .*{command}")
-            with mock.patch("tarn_cluster.cluster.read_info", read_too_much):
+            with mock.patch("tarn_cluster.model.cluster.read_info", read_too_much):
                 said = self.tool("check", status=1)
             self.assertRegex(said, f"(?s)Warning: .*{command}.*does not answer[^\\n]*\\n[^\\n]*{command}")
             self.assertNotIn("restart the node", said)

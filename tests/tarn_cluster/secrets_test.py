@@ -14,9 +14,10 @@ from unittest import mock
 import advice
 from advice import eventually
 from compat.server import port_pick
-from tarn_cluster import main, move_from_redis
-from tarn_cluster.endpoint import Endpoint, parse_endpoint
-from tarn_cluster.link import Access, Address, Link, NodeError
+from tarn_cluster import main
+from tarn_cluster.connection.endpoint import Endpoint, parse_endpoint
+from tarn_cluster.connection.link import Access, Address, Link, NodeError
+from tarn_cluster.move_from_redis import main as move_from_redis
 
 SECRET = b"sesame"
 

@@ -11,7 +11,7 @@ from typing import Sequence, Tuple
 
 from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, Server, port_pick
-from tarn_cluster.link import Access, Address, Link, NodeError
+from tarn_cluster.connection.link import Access, Address, Link, NodeError
 
 from cluster_test import TARN_SERVER, TOP
 

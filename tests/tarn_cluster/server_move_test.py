@@ -9,8 +9,8 @@ from unittest import mock
 
 from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, Server
-from tarn_cluster import server_move
-from tarn_cluster.link import Access, Address, Link, NodeError, Refusal
+from tarn_cluster.connection.link import Access, Address, Link, NodeError, Refusal
+from tarn_cluster.move_from_redis import server_move
 
 from cluster_test import TARN_SERVER, TOP
 

@@ -14,11 +14,11 @@ from unittest import mock
 import undo_test
 from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, Server, port_pick
-from tarn_cluster.atomic_move import AtomicMover
-from tarn_cluster.link import Access, Address, Link
-from tarn_cluster.node import own_row
-from tarn_cluster.settings import VITAL_OPTIONS, read_node_settings
-from tarn_cluster.settings_overrides import NodeOverrides, Overrides
+from tarn_cluster.connection.link import Access, Address, Link
+from tarn_cluster.model.node import own_row
+from tarn_cluster.model.settings import VITAL_OPTIONS, read_node_settings
+from tarn_cluster.planning.settings_overrides import NodeOverrides, Overrides
+from tarn_cluster.subcommands.common.atomic_move import AtomicMover
 
 IN_CLUSTER = "cluster-enabled yes\ncluster-node-timeout 3000\n"
 SECRET = "cluster-secret sesame-of-nodes\n"

@@ -17,14 +17,15 @@ from cluster_test import LATER_SERVERS, TARN_SERVER, TOP
 from compat.cluster import FUNCTION, Node, wait_until
 from compat.server import REDIS_SERVER, Server, die_with_parent, port_pick
 from sentinel_move_test import NAME, answers, named_port
-from tarn_cluster import backup_config, move_from_redis, replica_copier
-from tarn_cluster.fence import Fence, Stage
-from tarn_cluster.link import Access, Address, DatabaseLink, Link, NodeError
-from tarn_cluster.node import are_all_online, database_keys, parse_info
-from tarn_cluster.sentinel_move import Sentinel
-from tarn_cluster.shard_move import ShardMove
-from tarn_cluster.shard_side import ShardSide
-from tarn_cluster.wire import Wire
+from tarn_cluster.connection.link import Access, Address, DatabaseLink, Link, NodeError
+from tarn_cluster.connection.wire import Wire
+from tarn_cluster.model.fence import Fence, Stage
+from tarn_cluster.model.node import are_all_online, database_keys, parse_info
+from tarn_cluster.move_from_redis import main as move_from_redis, replica_copier
+from tarn_cluster.move_from_redis.sentinel_move import Sentinel
+from tarn_cluster.move_from_redis.shard_move import ShardMove
+from tarn_cluster.move_from_redis.shard_side import ShardSide
+from tarn_cluster.subcommands.backup import backup_config
 from tls_test import WithCertificates
 
 REDIS_OPTIONS = ("--repl-diskless-sync-delay", "0", "--repl-diskless-sync", "no")
@@ -307,7 +308,7 @@ class Single(Setup):
         self.start(1, options="cluster-shared-config yes\nmin-replicas-max-lag 77\n")
         node = self.tarn[0]
         ask(node, "SET", "key", 1)
-        self.enterContext(mock.patch("tarn_cluster.server_move.Server.keep_role", return_value=False))
+        self.enterContext(mock.patch("tarn_cluster.move_from_redis.server_move.Server.keep_role", return_value=False))
         self.new_move("--back").run()
         node.signal(signal.SIGKILL)
         node.restart()

@@ -11,11 +11,10 @@ import undo_test
 from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, port_pick
 from peer_nodes import PASSWORD, Peer
-from tarn_cluster import move_from_redis
-from tarn_cluster.link import Access, Address, DatabaseLink, NodeError
-from tarn_cluster.node import are_all_online, own_row
-from tarn_cluster.plan import ANCHOR
-from tarn_cluster.restore import slot_of
+from tarn_cluster.connection.link import Access, Address, DatabaseLink, NodeError
+from tarn_cluster.model.node import are_all_online, own_row
+from tarn_cluster.model.slots import ANCHOR, slot_of
+from tarn_cluster.move_from_redis import main as move_from_redis
 
 NAMES = [b"key:%d" % i for i in range(20)]
 DATABASES = (0, 1, 2, 70)

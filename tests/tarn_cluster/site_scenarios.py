@@ -6,7 +6,7 @@ from typing import Any, List, Sequence, Tuple
 
 import advice
 from advice import Machine, eventually
-from tarn_cluster.node import read_nodes, read_sites
+from tarn_cluster.model.node import read_nodes, read_sites
 
 EAST, WEST = "cluster-site east", "cluster-site west"
 

@@ -9,8 +9,8 @@ from unittest import mock
 from advice import TARN_SERVER, TOP, Machine, eventually
 from compat.server import REDIS_SERVER, port_pick
 from site_scenarios import EAST, WEST, SiteScenarios
-from tarn_cluster import cluster
-from tarn_cluster.link import NodeError
+from tarn_cluster.connection.link import NodeError
+from tarn_cluster.model import cluster
 
 sys.path.append(os.path.join(TOP, "tests", "page"))
 from browser import Browser, find_chromium

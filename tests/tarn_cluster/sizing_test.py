@@ -13,12 +13,12 @@ from typing import List, Sequence, Tuple
 
 from compat.cluster import wait_until
 from compat.server import Server
-from tarn_cluster import footprint
-from tarn_cluster.effort import size_text
-from tarn_cluster.footprint import Key
-from tarn_cluster.link import Access, Address, Link, NodeError
+from tarn_cluster.connection.link import Access, Address, Link, NodeError
 from tarn_cluster.main import main
-from tarn_cluster.sizing import FRAGMENTATION, MIB, OWN_BYTES
+from tarn_cluster.model.effort import size_text
+from tarn_cluster.subcommands.diagnostics import footprint
+from tarn_cluster.subcommands.diagnostics.footprint import Key
+from tarn_cluster.subcommands.diagnostics.sizing import FRAGMENTATION, MIB, OWN_BYTES
 
 TOP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 TARN_SERVER = os.environ.get("TARN_SERVER", os.path.join(TOP, "build", "test", "tarn-server"))

@@ -12,8 +12,8 @@ from typing import Any, Dict, List
 from cluster_test import TARN_SERVER, TOP, WRITER_SECONDS_MAX, Writer
 from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, Server, die_with_parent, port_pick
-from tarn_cluster.link import Access, Address, Link, NodeError
-from tarn_cluster.tls import Tls
+from tarn_cluster.connection.link import Access, Address, Link, NodeError
+from tarn_cluster.connection.tls import Tls
 
 KEYS = 200
 NODE_CONFIG = """port 0

@@ -11,8 +11,8 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from typing import Callable, Dict, List, Set
 
-from tarn_cluster.node import own_row
-from tarn_cluster.restore import slot_of
+from tarn_cluster.model.node import own_row
+from tarn_cluster.model.slots import slot_of
 from undo_newer_test import Operations
 from undo_test import DATA, IN_CLUSTER
 

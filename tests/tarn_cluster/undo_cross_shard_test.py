@@ -6,10 +6,10 @@ import unittest
 from typing import List, Sequence, Tuple
 
 from compat.server import port_pick
-from tarn_cluster.link import Access, Address, Link, Word
-from tarn_cluster.node import own_row
-from tarn_cluster.restore import slot_of
-from tarn_cluster.undo_cut import Step, Wal, cut
+from tarn_cluster.connection.link import Access, Address, Link, Word
+from tarn_cluster.model.node import own_row
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.subcommands.undo.undo_cut import Step, Wal, cut
 from undo_test import ANSWER_SECONDS_MAX, IN_CLUSTER, Tools
 
 FILL = "for i = 1, ARGV[1] do redis.call('SET', KEYS[1] .. i, 'bad') end"

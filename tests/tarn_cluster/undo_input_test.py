@@ -8,13 +8,13 @@ from datetime import datetime
 from typing import Dict, List, Optional
 from unittest import mock
 
-from tarn_cluster.key_file import key_text, parse_keys
-from tarn_cluster.link import Access, Address, NodeError
-from tarn_cluster.node import Node
-from tarn_cluster.times import moment_text, parse_time
-from tarn_cluster.undo_notes import GoalBefore, History, Minute, Note, Sought
-from tarn_cluster.undo_screen import history_lines
-from tarn_cluster.undo_shards import Clock, clock_warnings
+from tarn_cluster.connection.link import Access, Address, NodeError
+from tarn_cluster.model.key_file import key_text, parse_keys
+from tarn_cluster.model.node import Node
+from tarn_cluster.model.times import moment_text, parse_time
+from tarn_cluster.subcommands.undo.undo_notes import GoalBefore, History, Minute, Note, Sought
+from tarn_cluster.subcommands.undo.undo_screen import history_lines
+from tarn_cluster.subcommands.undo.undo_shards import Clock, clock_warnings
 
 NOW_MS = 1798281725250          # 2026-12-26T10:42:05.250Z
 MINUTE_MS = 60000
@@ -98,7 +98,7 @@ class Input(unittest.TestCase):
         def read(_jobs: object, asked: Node, since_ms: int) -> History:
             return History([entry for entry in logs[asked.address.port] if entry.time_ms >= since_ms], 0, [])
         jobs = mock.Mock(access=Access(), all=lambda work, items: [work(item) for item in items])
-        with mock.patch("tarn_cluster.undo_notes.read_history", read):
+        with mock.patch("tarn_cluster.subcommands.undo.undo_notes.read_history", read):
             return GoalBefore(jobs, [[node(port)] for port in logs], Sought(command, database), NOW_MS)
 
     def test_each_shard_goes_before_its_own_note_of_the_last_command_that_changed_keys(self) -> None:

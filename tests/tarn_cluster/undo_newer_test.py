@@ -7,9 +7,9 @@ import os
 import unittest
 
 from compat.cluster import wait_until
-from tarn_cluster.node import own_row
-from tarn_cluster.restore import slot_of
-from tarn_cluster.undo_marks import GAP_MS_MAX, Cover, uncovered
+from tarn_cluster.model.node import own_row
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.subcommands.undo.undo_marks import GAP_MS_MAX, Cover, uncovered
 from undo_test import DATA, IN_CLUSTER, Node, Tools
 
 KEEPING = ("--before", "FLUSHALL")

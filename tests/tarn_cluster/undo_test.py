@@ -16,11 +16,11 @@ from unittest import mock
 
 from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, Server
-from tarn_cluster.link import Access, Address, Link, LoadingError, Word
+from tarn_cluster.connection.link import Access, Address, Link, LoadingError, Word
 from tarn_cluster.main import main
-from tarn_cluster.node import own_row, parse_info, read_nodes
-from tarn_cluster.restore import slot_of
-from tarn_cluster.undo_job import UndoJob, UndoJobs
+from tarn_cluster.model.node import own_row, parse_info, read_nodes
+from tarn_cluster.model.slots import slot_of
+from tarn_cluster.subcommands.undo.undo_job import UndoJob, UndoJobs
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 TARN_SERVER = os.environ.get("TARN_SERVER", os.path.join(TOP, "build", "test", "tarn-server"))
@@ -73,8 +73,8 @@ class Tools(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         self.folder = folder.name
         os.environ["TARN_SERVER"] = TARN_SERVER
-        for patch in (mock.patch("tarn_cluster.undo_run.ROUND_PAUSE_SECONDS", 0.2),
-                      mock.patch("tarn_cluster.undo_run.FAILOVER_SECONDS_MAX", ANSWER_SECONDS_MAX)):
+        for patch in (mock.patch("tarn_cluster.subcommands.undo.undo_run.ROUND_PAUSE_SECONDS", 0.2),
+                      mock.patch("tarn_cluster.subcommands.undo.undo_run.FAILOVER_SECONDS_MAX", ANSWER_SECONDS_MAX)):
             patch.start()
             self.addCleanup(patch.stop)
 
@@ -348,7 +348,7 @@ class Undo(Tools):
         listed = self.tool("history", "--match", "key:11", "--match", "key:22", "--event", "set")
         self.assertEqual(set(re.findall(r"key:\d+", listed)), {"key:11", "key:22"})
 
-        with mock.patch("tarn_cluster.cluster.parse_info", lambda text: {**parse_info(text), "tarn_version": "0.4.0"}):
+        with mock.patch("tarn_cluster.model.cluster.parse_info", lambda text: {**parse_info(text), "tarn_version": "0.4.0"}):
             self.assertIn("accepts only one --match", self.tool("undo", *words, "--yes", status=69))
             self.tool("diff", "--before", "FLUSHALL", "--match", "key:1", "--match", "key:1")
         said = self.tool("undo", *words, "--yes")
@@ -417,7 +417,7 @@ class Undo(Tools):
         for words in (["history"], ["diff", "--at", then], ["undo", "--to", then], ["backup", self.folder, "--at", "now"]):
             self.assertRegex(self.tool(*words, "--node", other, status=69), r"\A[^\n]*recovery requires Tarn\n\Z")
         job = node.ask("UNDO", "DIFF", "AT", node.now_ms(), "SUPPLIED")
-        with mock.patch("tarn_cluster.undo_job.BUSY_SECONDS_MAX", 0):
+        with mock.patch("tarn_cluster.subcommands.undo.undo_job.BUSY_SECONDS_MAX", 0):
             self.assertIn(f"UNDO CANCEL {job} to cancel it", self.tool("undo", "--to", then, "--yes", status=69))
         self.assertEqual(node.data(), {b"a": b"2"})
 

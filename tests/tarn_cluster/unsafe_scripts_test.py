@@ -13,9 +13,9 @@ import undo_test
 from compat.cluster import wait_until
 from compat.server import port_pick
 from peer_nodes import PASSWORD, Peer, PeersCase
-from tarn_cluster.link import Access, Address, DatabaseLink, Link
-from tarn_cluster.node import own_row
-from tarn_cluster.unsafe_scripts import Script
+from tarn_cluster.connection.link import Access, Address, DatabaseLink, Link
+from tarn_cluster.model.node import own_row
+from tarn_cluster.planning.unsafe_scripts import Script
 
 TWO_KEYS = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
 CALL = "return redis.call(unpack(ARGV))"
@@ -119,14 +119,14 @@ class Recording(Scripts):
         self.assertIn("Warning: 3 scripts", self.tool("add", second, "--yes"))
         self.settle()
         self.assertIn("take", self.tool("reshard", "--from", first, "--to", second, "--slots", 1, "--dry-run"))
-        with mock.patch("tarn_cluster.verbs.findings", return_value=[]):
+        with mock.patch("tarn_cluster.subcommands.topology.verbs.findings", return_value=[]):
             self.assertNotIn("script", self.tool("check"))
             failing = [*calls, ("EVALSHA", sha(TWO_KEYS).upper(), 2, "a", "b")] * 3
             for reply in client.ask_each(failing):
                 self.assertIn("shard", str(reply))
             client.ask_each([("MULTI",), TWO_SLOTS, ("EXEC",)])
             said = self.tool("check")
-            with mock.patch("tarn_cluster.unsafe_scripts.FAILING_MS", -60_000):
+            with mock.patch("tarn_cluster.planning.unsafe_scripts.FAILING_MS", -60_000):
                 self.assertNotIn("script", self.tool("check"))
         self.assertIn("3 scripts failed across shards", said)
         self.assertEqual(sum(int(node.info("tarn_cluster_script_failures")) for node in self.nodes), len(failing) + 1)

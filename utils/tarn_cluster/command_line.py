@@ -10,10 +10,11 @@ import sys
 from itertools import takewhile
 from typing import Callable, NoReturn, Optional, Sequence, TypeVar
 
-from . import VERSION, tls
-from .endpoint import Login, hide_passwords
-from .link import PASSWORD_VARIABLES, Access, Address, Link, LoadingError, NodeError, PasswordError, RefusedError
-from .versions import own_commit
+from . import VERSION
+from .connection import tls
+from .connection.endpoint import Login, hide_passwords
+from .connection.link import PASSWORD_VARIABLES, Access, Address, Link, LoadingError, NodeError, PasswordError, RefusedError
+from .model.versions import own_commit
 
 NOT_FINISHED = 1                # interrupted, or the user did not agree
 USAGE_ERROR = 64

@@ -9,27 +9,32 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from typing import Optional, Sequence, Tuple, Union
 
-from . import backup_session, database_verbs, report, settings_options, sizing, tls, undo_options
-from .backup_verbs import BackupRun
-from .cancellation import graceful_termination
-from .cluster import READERS
 from .command_line import Parser, add_force_option, add_plan_options, checked, find_access, load_tls, run
-from .database_set import parse_databases
-from .endpoint import (FORMS_TEXT, Endpoint, Login, login_of, parse_endpoint, parse_endpoint_loosely, parse_name,
-                       take_endpoints)
-from .link import Access, Address
-from .main_port import main_address
-from .memory import show_memory
-from .node import parse_slots
+from .connection import tls
+from .connection.cancellation import graceful_termination
+from .connection.endpoint import (FORMS_TEXT, Endpoint, Login, login_of, parse_endpoint, parse_endpoint_loosely, parse_name,
+                                  take_endpoints)
+from .connection.link import Access, Address
+from .model.cluster import READERS
+from .model.database_set import parse_databases
+from .model.main_port import main_address
+from .model.node import parse_slots
 from .overview import overview
-from .recovery import RecoveryRun
-from .screen import new_console
-from .settings_verbs import SettingsRun
-from .site_promotion import PromotionRun
-from .site_verbs import SiteRun
-from .storage import mistyped_url_warning, path_or_url
-from .undo_verbs import UndoRun
-from .verbs import Run
+from .subcommands.backup import backup_session
+from .subcommands.backup.backup_verbs import BackupRun
+from .subcommands.backup.storage import mistyped_url_warning, path_or_url
+from .subcommands.common.screen import new_console
+from .subcommands.diagnostics import report, sizing
+from .subcommands.diagnostics.memory import show_memory
+from .subcommands.recover.recovery import RecoveryRun
+from .subcommands.settings import settings_options
+from .subcommands.settings.settings_verbs import SettingsRun
+from .subcommands.site.site_promotion import PromotionRun
+from .subcommands.site.site_verbs import SiteRun
+from .subcommands.topology import database_verbs
+from .subcommands.topology.verbs import Run
+from .subcommands.undo import undo_options
+from .subcommands.undo.undo_verbs import UndoRun
 
 SIZES = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40}
 

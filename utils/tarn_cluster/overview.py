@@ -5,7 +5,7 @@ from __future__ import annotations
 from textwrap import fill
 from typing import Mapping
 
-from .endpoint import FORMS_TEXT
+from .connection.endpoint import FORMS_TEXT
 
 COLUMNS = 79
 GROUPS = {

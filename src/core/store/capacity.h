@@ -1,6 +1,6 @@
 /* The capacity rule: whether a node can hold its data, and more data, without evicting keys or
  * rejecting writes. Failovers, site promotions, /health/stoppable, the balancer and slot migrations
- * use it. utils/tarn_cluster/capacity.py is the same rule in Python.
+ * use it. utils/tarn_cluster/model/capacity.py is the same rule in Python.
  *
  * The rule cannot know how well new data compresses, or how much of it can go to tiered storage.
  * Data that fits only by these means is therefore uncertain.

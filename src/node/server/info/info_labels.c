@@ -1,5 +1,5 @@
 /* The section "labels" of INFO: the shard letters and node names that the web UI shows, so that
- * tarn-cluster can show the same. utils/tarn_cluster/labels.py reads it. */
+ * tarn-cluster can show the same. utils/tarn_cluster/model/labels.py reads it. */
 #include "node/server/info/info.h"
 
 #include "base/memory.h"

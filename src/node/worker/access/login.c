@@ -44,7 +44,7 @@ bool login_by_name(struct connection *connection, struct span name) {
 
 /* Answers a login at a node that does not know yet whether the user exists, or its passwords. If
  * the node's file accepts the login, USER is not NULL, and may inspect the node.
- * utils/tarn_cluster/link.py matches the error text. */
+ * utils/tarn_cluster/connection/link.py matches the error text. */
 static void defer_login(struct session *session, struct span name, const struct user *user) {
     if (user == NULL) {
         denial_log_add(session->worker, session->connection,

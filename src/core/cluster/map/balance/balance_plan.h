@@ -1,5 +1,5 @@
 /* Balance plan: which slots have to change their holder, so that each holder has its share. A
- * holder is a shard. One pure function; utils/tarn_cluster/balance_plan.py is the same function in
+ * holder is a shard. One pure function; utils/tarn_cluster/planning/balance_plan.py is the same in
  * Python, and tests/tarn_cluster/balance_test.py compares the two.
  *
  * A slot has two measures. Its size is evened out in both directions. Its load only has an upper

@@ -1,6 +1,6 @@
 // The verdict at the top: what is wrong now, and what the data would not survive.
 //
-// tarn-cluster check reports the same, in utils/tarn_cluster/findings.py, risk_notes.py and settings_pending.py.
+// tarn-cluster check reports the same, in utils/tarn_cluster/planning/check.
 // Change both sides together.
 
 import { element } from "./dom.js";

@@ -15,7 +15,7 @@
 #define FENCE_TIMEOUTS 3
 #define ENTRY_BYTES (RAFT_ID_BYTES + 2 * sizeof(uint64_t))
 
-/* utils/tarn_cluster/findings_membership.py recognizes the beginnings of these two texts. */
+/* utils/tarn_cluster/planning/check/findings_membership.py recognizes how these two texts begin. */
 static const char superseded[] =
     "A recovered cluster has replaced this node's cluster. This node keeps its data, but serves no "
     "keys while the recovered cluster is reachable and serves. To merge the two, run tarn-cluster "

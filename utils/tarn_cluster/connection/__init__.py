@@ -1,0 +1,1 @@
+"""Connections to servers: addresses, logins, TLS and the protocol."""

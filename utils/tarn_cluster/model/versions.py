@@ -1,0 +1,52 @@
+"""The version and commit of these tools, and of the nodes of a cluster."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+from typing import Dict, List
+
+from .cluster import Cluster
+from .node import Node, named
+
+
+def own_commit() -> str:
+    """Returns the commit that `make install` recorded, or else the commit of the source tree."""
+    package = Path(__file__).resolve().parents[1]
+    try:
+        if (package / "commit.txt").exists():
+            return (package / "commit.txt").read_text(encoding="ascii").strip()
+        return subprocess.check_output([package.parent / "source-commit"], text=True).strip()
+    except (OSError, subprocess.CalledProcessError):
+        return "unknown"
+
+
+def version_of(node: Node) -> str:
+    """Returns the node's program and version. Backup manifests and `status --json` contain this text."""
+    if "tarn_version" in node.info:
+        return f"Tarn {node.info['tarn_version']}"
+    return f"Redis {node.info.get('redis_version', '?')}"
+
+
+def _nodes_by_build(cluster: Cluster) -> Dict[str, List[Node]]:
+    """Groups the reachable nodes by version and commit. Versions before 0.3.0 report no commit."""
+    groups: Dict[str, List[Node]] = {}
+    for node in cluster.nodes.values():
+        if node.info:
+            commit = node.info.get("tarn_commit")
+            groups.setdefault(version_of(node) + (f" (commit {commit})" if commit else ""), []).append(node)
+    return groups
+
+
+def version_notes(cluster: Cluster) -> List[str]:
+    """Returns a note if the nodes run different builds. This is normal during an upgrade, so it is not a finding."""
+    groups = _nodes_by_build(cluster)
+    if len(groups) < 2:
+        return []
+    builds = "; ".join(f"{build} on {named(node.address for node in groups[build])}" for build in sorted(groups))
+    return [f"Note: the nodes have different versions: {builds}. Upgrade the older nodes to finish the upgrade."]
+
+
+def version_lines(cluster: Cluster) -> List[str]:
+    """Returns what `status` prints about versions."""
+    return version_notes(cluster) or [f"Version: {build}" for build in _nodes_by_build(cluster)]

@@ -1,0 +1,1 @@
+"""The program move-from-redis."""

@@ -1,0 +1,1 @@
+"""Decisions and warnings that are computed from the model."""

@@ -1,0 +1,1 @@
+"""The subcommands `backup` and `restore`."""

@@ -1,0 +1,1 @@
+"""Output and cluster changes that several subcommands share."""

@@ -1,0 +1,1 @@
+"""The subcommands `memory`, `plan` and `report`."""

@@ -1,0 +1,1 @@
+"""The subcommands `config` and `users`."""

@@ -1,0 +1,1 @@
+"""The subcommands that show and change nodes, shards and slots."""
