@@ -26,7 +26,7 @@ from tarn_cluster import main
 from tarn_cluster.connection.link import Access, Address, Link
 from tarn_cluster.model.node import own_row, parse_info
 from tarn_cluster.move_from_redis import main as move_from_redis
-from tarn_cluster.subcommands.topology.verbs import Run
+from tarn_cluster.subcommands.common.run import Run
 
 ANSWER_SECONDS_MAX = 120
 SCRAPE_MS = 500

@@ -31,7 +31,7 @@ from tarn_cluster.main import main
 from tarn_cluster.model.node import Node, online_ids, own_row, parse_info, read_nodes
 from tarn_cluster.model.slots import slot_of
 from tarn_cluster.planning.check.trouble import Finding, Trouble
-from tarn_cluster.subcommands.topology import verbs
+from tarn_cluster.subcommands.status import status_verbs
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 TARN_SERVER = os.path.abspath(os.environ.get("TARN_SERVER", os.path.join(TOP, "build", "test", "tarn-server")))
@@ -280,8 +280,8 @@ class Scenarios(unittest.TestCase):
     def check(self, node: Machine) -> Tuple[str, List[Finding]]:
         """Returns the output of `check`, and the findings behind it."""
         found: List[Finding] = []
-        find = verbs.findings
-        with mock.patch.object(verbs, "findings", lambda cluster: found.extend(find(cluster)) or found):
+        find = status_verbs.findings
+        with mock.patch.object(status_verbs, "findings", lambda cluster: found.extend(find(cluster)) or found):
             return self.tool("check", "--node", node, *self.login, status=None), found
 
     def advice(self, phrase: str, kind: Optional[Trouble] = None, at: Optional[Machine] = None) -> str:

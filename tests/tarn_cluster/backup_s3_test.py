@@ -14,8 +14,8 @@ from compat.server import REDIS_SERVER
 from restore_test import REFUSED
 from s3_server import Proxy, rclone, start_s3
 from tarn_cluster.subcommands.backup.rdb import FileError
-from tarn_cluster.subcommands.backup.restore_by_batches import BatchRestore
 from tarn_cluster.subcommands.backup.storage import RemoteStorage
+from tarn_cluster.subcommands.restore.restore_by_batches import BatchRestore
 from undo_test import TOP, Tools
 
 SERIES = "s3://bucket/tarn"

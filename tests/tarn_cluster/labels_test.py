@@ -16,7 +16,7 @@ from peer_nodes import PASSWORD, Peer, PeersCase
 from reading_test import A, B, C, cluster
 from tarn_cluster.model.labels import Names, letter_rank, lettered
 from tarn_cluster.planning.check.risk_notes import risk_notes
-from tarn_cluster.subcommands.topology.verbs import Run
+from tarn_cluster.subcommands.status.status_verbs import StatusRun
 
 PAIR = (f"{A} 10.0.0.1:7000@17000 myself,master - 0 0 1 connected 0-16383\n"
         f"{B} 10.0.0.2:7000@17000 slave {A} 0 0 1 connected\n")
@@ -75,7 +75,7 @@ class Rules(unittest.TestCase):
             pair, run = cluster(PAIR), mock.Mock()
             pair.nodes[A].info = info
             self.assertRegex("".join(risk_notes(pair)), rf"^Note: .*{text}.* \(10.0.0.1:7000\)" if text else "^$")
-            self.assertEqual(Run.check_cluster(run, pair), 0)
+            self.assertEqual(StatusRun.check_cluster(run, pair), 0)
             run.say.assert_called_with("No other problems were found." if text else "All is well.")
 
 

@@ -17,8 +17,8 @@ from tarn_cluster.planning.check.findings import findings, not_survived, weaknes
 from tarn_cluster.planning.check.trouble import Trouble
 from tarn_cluster.planning.layout import closeness, moves_apart, neediest_shard, shards_of, spare_moves
 from tarn_cluster.subcommands.common.heal import unfinished
+from tarn_cluster.subcommands.status.status_verbs import StatusRun
 from tarn_cluster.subcommands.common.screen import as_json, show_status, slots_picture
-from tarn_cluster.subcommands.topology.verbs import Run
 
 SEEDS = 200
 A, B, C = "a" * 40, "b" * 40, "c" * 40
@@ -193,7 +193,7 @@ class Effort(unittest.TestCase):
                              ({**new, "tarn_commit": "4567cdef"}, "Tarn 0.3.0 (commit 4567cdef) on 10.0.0.2:7000")):
             pair.nodes[B].info = other
             verbs, status = mock.Mock(), io.StringIO()
-            self.assertEqual(Run.check_cluster(verbs, pair), 0)
+            self.assertEqual(StatusRun.check_cluster(verbs, pair), 0)
             show_status(Console(file=status, width=60), pair, [0] * 16384)
             self.assertIn("Tarn 0.3.0 (commit 0123abcd)", status.getvalue())
             report = as_json(pair, [])

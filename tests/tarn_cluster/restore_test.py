@@ -12,7 +12,7 @@ from unittest import mock
 from compat.cluster import wait_until
 from tarn_cluster.connection.link import Link, NodeError
 from tarn_cluster.model.node import own_row, read_libraries
-from tarn_cluster.subcommands.backup.rdb_batches import Batch, BatchReader
+from tarn_cluster.subcommands.restore.rdb_batches import Batch, BatchReader
 from undo_test import DATA, TARN_SERVER, Tools
 
 # Enough for several batches. Names and values look like RESP.
@@ -93,7 +93,7 @@ class Restoring(Tools):
         self.assertIn(" evicted ", self.restore(rdb_file({b"large:%d" % i: os.urandom(4000) for i in range(3000)}),
                                                 status=INCOMPLETE))
         node.ask("CONFIG", "SET", "maxmemory", 1, "maxmemory-policy", "noeviction")
-        with mock.patch("tarn_cluster.subcommands.backup.restore_by_batches.PATIENCE_SECONDS", 0):
+        with mock.patch("tarn_cluster.subcommands.restore.restore_by_batches.PATIENCE_SECONDS", 0):
             self.assertIn("did not accept 1 key: OOM", self.restore(rdb_file({b"full": b"1"}), status=REFUSED))
         node.ask("ACL", "SETUSER", "default", "resetkeys", "~key:*")
         self.assertIn("rejected the key secret: NOPERM", self.restore(rdb_file({b"secret": b"1"}), status=REFUSED))

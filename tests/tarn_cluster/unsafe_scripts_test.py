@@ -119,7 +119,7 @@ class Recording(Scripts):
         self.assertIn("Warning: 3 scripts", self.tool("add", second, "--yes"))
         self.settle()
         self.assertIn("take", self.tool("reshard", "--from", first, "--to", second, "--slots", 1, "--dry-run"))
-        with mock.patch("tarn_cluster.subcommands.topology.verbs.findings", return_value=[]):
+        with mock.patch("tarn_cluster.subcommands.status.status_verbs.findings", return_value=[]):
             self.assertNotIn("script", self.tool("check"))
             failing = [*calls, ("EVALSHA", sha(TWO_KEYS).upper(), 2, "a", "b")] * 3
             for reply in client.ask_each(failing):

@@ -8,13 +8,13 @@ import os
 import re
 import sys
 from itertools import takewhile
+from pathlib import Path
 from typing import Callable, NoReturn, Optional, Sequence, TypeVar
 
 from . import VERSION
 from .connection import tls
 from .connection.endpoint import Login, hide_passwords
 from .connection.link import PASSWORD_VARIABLES, Access, Address, Link, LoadingError, NodeError, PasswordError, RefusedError
-from .model.versions import own_commit
 
 NOT_FINISHED = 1                # interrupted, or the user did not agree
 USAGE_ERROR = 64
@@ -26,6 +26,18 @@ Value = TypeVar("Value")
 
 class Declined(Exception):
     """The user did not agree to the plan."""
+
+
+def own_commit() -> str:
+    """Returns the commit that `make install` recorded, or else the commit of the source tree."""
+    import subprocess   # pylint: disable=import-outside-toplevel
+    package = Path(__file__).resolve().parent
+    try:
+        if (package / "commit.txt").exists():
+            return (package / "commit.txt").read_text(encoding="ascii").strip()
+        return subprocess.check_output([package.parent / "source-commit"], text=True).strip()
+    except (OSError, subprocess.CalledProcessError):
+        return "unknown"
 
 
 class _PrintVersion(argparse.Action):

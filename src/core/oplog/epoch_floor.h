@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 /* Leaves space for the histories that begin without an election, as when appendonly is changed.
- * utils/tarn_cluster/subcommands/site/site_plans.py has the same constant. */
+ * utils/tarn_cluster/model/sites.py has the same constant. */
 #define EPOCH_FLOOR_STEP UINT64_C(1000000)
 
 struct oplog;

@@ -46,6 +46,18 @@ class Login(NamedTuple):
     is_tls: bool
 
 
+def is_url(path: str) -> bool:
+    """Whether the first component of the path is a scheme."""
+    return re.match(r"[^/]+://", path) is not None
+
+
+def local_path(text: str) -> str:
+    """Parses an argument that must not be a URL."""
+    if is_url(text):
+        raise ValueError(f"'{text}' is a URL: specify a local path")
+    return text
+
+
 def _parse_url(text: str) -> Endpoint:
     """Parses a URL. A login without a colon is a password, as in redis-cli, unless a parameter has the password."""
     if text.partition("://")[0].lower() not in TLS_BY_SCHEME:

@@ -23,6 +23,7 @@ from .output_limit import low_limit_advice
 from .relocation import new_addresses
 from .slots import ANCHOR, SLOTS, Holder
 
+VOTERS_LEAST = 3                # with fewer, nodes of Tarn report a weakness
 READERS = 32
 SAMPLES_PER_SLOT = 5
 STATS_FREE_BYTES = 1024  # of a node's free memory for each slot in a request for statistics

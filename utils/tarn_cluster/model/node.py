@@ -13,6 +13,7 @@ from .database_set import DatabaseSet, is_sharded, sharded_in
 from .jobs import Dialect, Job
 from .slots import SLOTS
 
+FORMER_COUNT = "tarn_undo_former_logs"      # an INFO field
 # The options of the ports for clients that do not know clusters: plain, and with TLS.
 STANDALONE = ("cluster-standalone-port", "cluster-standalone-tls-port")
 SENTINEL = ("sentinel-port", "sentinel-tls-port")

@@ -2,23 +2,10 @@
 
 from __future__ import annotations
 
-import subprocess
-from pathlib import Path
 from typing import Dict, List
 
 from .cluster import Cluster
 from .node import Node, named
-
-
-def own_commit() -> str:
-    """Returns the commit that `make install` recorded, or else the commit of the source tree."""
-    package = Path(__file__).resolve().parents[1]
-    try:
-        if (package / "commit.txt").exists():
-            return (package / "commit.txt").read_text(encoding="ascii").strip()
-        return subprocess.check_output([package.parent / "source-commit"], text=True).strip()
-    except (OSError, subprocess.CalledProcessError):
-        return "unknown"
 
 
 def version_of(node: Node) -> str:

@@ -15,10 +15,10 @@ from ..model.capacity import (Capacity, Fit, Policy, Verdict, capacity_arrival_b
                               is_evicting, is_smaller, missing_bytes, stored_bytes, without_data)
 from ..model.cluster import Cluster, local_nodes
 from ..model.effort import size_text
+from ..model.memory_patterns import read_savable_bytes
 from ..model.node import Node, named
 from ..model.slots import ANCHOR, Move
 from ..model.writability import memory_shortage
-from ..subcommands.diagnostics.memory import read_savable_bytes
 
 CAPACITY_OPTIONS = ("maxmemory", "value-compression", "cold-size-max")
 SAVABLE_MARGIN = 1.25       # MEMORY PATTERNS estimates the saving from a sample

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import Dict, List, Mapping, Sequence
 
-from ..model.cluster import Cluster, living_shards, local_nodes
+from ..model.cluster import VOTERS_LEAST, Cluster, living_shards, local_nodes
 from ..model.fence import COUNT_OPTION, LAG_OPTION
 from ..model.node import Node, count_of, count_text, named
 from ..model.slots import Move
-from ..subcommands.common.members import VOTERS_LEAST
 from . import site_layout
 
 INTENDED_OPTION = "write-quorum-intended"

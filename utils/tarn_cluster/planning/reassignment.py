@@ -7,13 +7,14 @@ The server makes such a primary a replica of another shard, and its replicas fol
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Dict, Iterator, List, Mapping, Optional, Sequence
+from typing import Dict, Iterable, Iterator, List, Mapping, Optional, Sequence
 
+from ..connection.link import NodeError
 from ..model.cluster import Cluster
-from ..model.node import Node, named
+from ..model.node import Node, Place, named
 from ..model.slots import Move
-from ..subcommands.common.members import shard_for
 from .capacity_plans import Arrival, joining_shortages
+from .layout import neediest_shard
 
 
 def after_moves(cluster: Cluster, moves: Sequence[Move]) -> Cluster:
@@ -24,6 +25,18 @@ def after_moves(cluster: Cluster, moves: Sequence[Move]) -> Cluster:
         source.slots = tuple(sorted(set(source.slots) - set(move.slots)))
         target.slots = tuple(sorted({*target.slots, *move.slots}))
     return replace(cluster, nodes=nodes)
+
+
+def shard_for(cluster: Cluster, place: Place, leaving: Iterable[str] = ()) -> str:
+    """The ID of the primary that needs a copy there most. Nodes that leave do not count, by their IDs."""
+    away = set(leaving)
+    shards: Dict[str, List[Place]] = {
+        shard[0].id: [node.place for node in shard
+                      if not node.failed and node.id not in away and node.address != place.address]
+        for shard in cluster.shards if shard[0].slots and shard[0].id not in away}
+    if not shards:
+        raise NodeError("cannot assign the replica: no other shard owns slots")
+    return neediest_shard(place, shards)
 
 
 def place_replicas(cluster: Cluster, moves: Sequence[Move], leaving: Node) -> Dict[str, str]:

@@ -7,7 +7,7 @@ from typing import Dict, Iterator, List, Optional, Tuple
 
 from ...connection.suggestion import suggest
 from ...model.capacity import Capacity, Fit, capacity_judge
-from ...model.cluster import Cluster, living_shards, local_nodes
+from ...model.cluster import VOTERS_LEAST, Cluster, living_shards, local_nodes
 from ...model.effort import size_text
 from ...model.fence import COUNT_OPTION, LAG_OPTION, LAG_UNIT, STAGE_UNIT, Stage, stage_of
 from ...model.jobs import Job
@@ -16,7 +16,6 @@ from ...model.settings import USER, Setting, differences, is_secret, settable_va
 from ...model.sites import is_standby_down
 from ...model.slots import ANCHOR
 from ...model.writability import memory_shortage
-from ...subcommands.common.members import VOTERS_LEAST
 from .. import sharding_choice
 from ..capacity_plans import best_successor, is_safe_value
 from ..placement import FILL, Safety, reassignments, safety_of, syncing_replicas

@@ -9,9 +9,8 @@ from typing import Dict, Iterator, List, NamedTuple
 
 from ...model.cluster import Cluster
 from ...model.node import Node, count_text, named
-from ...model.sites import standby_shards, suggest_at
+from ...model.sites import EPOCH_FLOOR_STEP, standby_shards, suggest_at
 from ...model.writability import memory_shortage
-from ...subcommands.site.site_plans import EPOCH_FLOOR_STEP
 
 
 def setup_notes(cluster: Cluster) -> Iterator[str]:

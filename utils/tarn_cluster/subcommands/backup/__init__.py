@@ -1,1 +1,1 @@
-"""The subcommands `backup` and `restore`."""
+"""The subcommand `backup`, and the format and storage of backups."""

@@ -15,14 +15,15 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import asdict
 from functools import partial
-from typing import IO, Any, Dict, List, NamedTuple, Optional, Set, Tuple, cast
+from typing import IO, Any, Dict, List, NamedTuple, Optional, Sequence, Set, Tuple, cast
 
 from ...connection.cancellation import Stopped
+from ...connection.endpoint import is_url
 from ...connection.link import NodeError
 from ...model.cluster import Cluster, read_again
 from ...model.database_set import DatabaseSet, databases_text, from_threshold, parse_databases, threshold_of
 from ...model.effort import Amount, size_text
-from ...model.node import Node, count_text, parse_info, parse_slots, slot_ranges
+from ...model.node import Node, brief_ranges, count_text, parse_info, parse_slots, slot_ranges
 from ...model.versions import version_of
 from .backup_config import SavedConfig, read_config
 from .backup_draft import CONFIG, DESCRIPTION, Draft, drafting
@@ -30,7 +31,7 @@ from .backup_survivors import Survivor, best_survivor, lacks_primary
 from .rclone import MissingError
 from .rdb import CHUNK_BYTES, Fetched, FileError, fetch
 from .retry import TransientError, with_retries
-from .storage import is_url, storage_of
+from .storage import storage_of
 
 FORMAT = 1
 FORMAT_WITH_SET = 2             # earlier tools would skip keys, because "spread_databases" cannot express the set
@@ -395,3 +396,9 @@ def check_digest(shard: Shard, sha256: str) -> None:
     """Raises NodeError if the description has another checksum for the file."""
     if shard.sha256 and sha256 != shard.sha256:
         raise NodeError(f"{shard.path} is damaged: its checksum does not match the one in {DESCRIPTION}")
+
+
+def stale_warning(slots: Sequence[int], is_in_sync: bool) -> str:
+    """Describes a file that comes from a shard without a primary."""
+    return (f"Warning: slots {brief_ranges(slots)} had no reachable primary, so the backup may lack their latest writes."
+            + ("" if is_in_sync else " The replica was out of sync, so older data may be missing too."))

@@ -14,8 +14,9 @@ import threading
 from contextlib import ExitStack, contextmanager, suppress
 from typing import IO, ContextManager, Iterable, Iterator, Mapping, NamedTuple
 
+from ...connection.endpoint import is_url
 from ...connection.link import NodeError
-from .storage import LocalStorage, RemoteStorage, Storage, is_url
+from .storage import LocalStorage, RemoteStorage, Storage
 
 DESCRIPTION = "cluster.json"
 CONFIG = "config.json"          # users and overrides

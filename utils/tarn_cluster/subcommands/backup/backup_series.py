@@ -19,6 +19,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Iterator, List, NamedTuple, Optional, Sequence
 
+from ...connection.endpoint import is_url
 from ...connection.link import NodeError
 from ...model.cluster import Cluster
 from ...model.node import count_text
@@ -27,7 +28,7 @@ from .backup_draft import CONFIG, DESCRIPTION, MARKER, PARTIAL, Draft, locked
 from .rclone import MissingError, UnresponsiveError
 from .rdb import FileError
 from .retry import TransientError
-from .storage import Listing, is_url, storage_of
+from .storage import Listing, storage_of
 
 NAME_FORMAT = "%Y-%m-%dT%H%M%SZ"
 NAME = re.compile(r"\d{4}-\d\d-\d\dT\d{6}Z")

@@ -4,17 +4,13 @@ from __future__ import annotations
 
 import argparse
 import math
-import sys
-from contextlib import closing
-from typing import Optional, Sequence, Tuple
 
 from rich.console import Console
 
-from ...command_line import NOT_FINISHED, Declined, Parser, checked, find_access
+from ...command_line import NOT_FINISHED, Declined, Parser, checked
 from ...connection.cancellation import Stopped
-from ...connection.endpoint import Login, parse_endpoint_loosely
-from ...connection.link import Access, Address, Link, NodeError, PasswordError
-from ...connection.tls import Tls
+from ...connection.endpoint import parse_endpoint_loosely
+from ...connection.link import NodeError
 from ...model.cluster import Cluster
 from ...model.effort import Amount
 from ...model.labels import Names
@@ -42,7 +38,7 @@ def _parse_hours(text: str) -> float:
     return float(text)
 
 
-def add_options(parser: Parser) -> None:
+def add_session_options(parser: Parser) -> None:
     """Adds the arguments of `backup`, except --at."""
     parser.add_argument("folder", type=checked(path_or_url), metavar="DIR",
                         help="a local directory, s3://BUCKET/PATH, or REMOTE://PATH for a remote of rclone")
@@ -57,21 +53,6 @@ def add_options(parser: Parser) -> None:
                         help="use the best surviving replica if a primary is down; the latest writes may be missing")
     parser.add_argument("--fallback-node", type=checked(parse_endpoint_loosely), action="append", default=[], metavar="ADDRESS",
                         help="connect to this node if --node is unavailable; may be repeated")
-
-
-def first_available(nodes: Sequence[Address], login: Login, encryption: Optional[Tls]) -> Tuple[Address, Access]:
-    """Logs in to the first node that serves requests, or else to the last one. A wrong password is an error at once."""
-    for node, following in zip(nodes, nodes[1:]):
-        try:
-            access = find_access(node, login, encryption, refuses_eviction=True)
-            with closing(Link(node, access)) as link:
-                link.ask("PING")    # The login also accepts a node that is loading.
-            return node, access
-        except PasswordError:
-            raise
-        except NodeError as error:
-            print(f"Warning: {str(error).rstrip('.')}. Trying {following}.", file=sys.stderr)
-    return nodes[-1], find_access(nodes[-1], login, encryption, refuses_eviction=True)
 
 
 class BackupSession:

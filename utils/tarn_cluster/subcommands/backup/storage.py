@@ -9,17 +9,13 @@ import threading
 from contextlib import contextmanager, suppress
 from typing import IO, Any, Callable, ContextManager, Dict, Iterator, Optional, Union
 
+from ...connection.endpoint import is_url
 from .rclone import MissingError, Rclone
 from .rdb import CHUNK_BYTES, FileError
 from .retry import TransientError, with_retries
 from .s3_options import DENIED, OWNER_ACL, WITHOUT_ETAGS, options_after
 
 Listing = Dict[str, Optional[int]]      # the size of each file by its name; None for a directory
-
-
-def is_url(path: str) -> bool:
-    """Whether the first component of the path is a scheme."""
-    return re.match(r"[^/]+://", path) is not None
 
 
 def mistyped_url_warning(path: str) -> str:
@@ -29,13 +25,6 @@ def mistyped_url_warning(path: str) -> str:
         return ""
     return (f"Warning: {path} is a local path on this machine. For remote storage, use {found[1]}://{found[2]}. "
             f"To avoid this warning, use ./{path}")
-
-
-def local_path(text: str) -> str:
-    """Parses an argument that must not be a URL."""
-    if is_url(text):
-        raise ValueError(f"'{text}' is a URL: specify a local path")
-    return text
 
 
 def path_or_url(text: str) -> str:

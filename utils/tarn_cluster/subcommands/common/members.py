@@ -9,20 +9,18 @@ from typing import Callable, Container, Dict, Iterable, List, Optional, Sequence
 
 from ...connection.link import Access, Address, Link, LoadingError, NodeError, Refusal, ip_address, require_tcp
 from ...connection.suggestion import suggest
-from ...model.cluster import Cluster, read_cluster
+from ...model.cluster import VOTERS_LEAST, Cluster, read_cluster
 from ...model.database_set import INFO_FIELD, DatabaseSet, databases_text, sharded_in, threshold_of
 from ...model.jobs import find_dialect
 from ...model.node import (Node, Place, count_text, database_keys, online_ids, own_row, owners_of, parse_info, read_nodes,
                            read_sites)
 from ...model.slots import SLOTS
-from ...planning.layout import neediest_shard
 
 PATIENCE_SECONDS = 60
 MEET_SECONDS = 5
 CLEANUP_SECONDS = 3             # a node saves and deletes the last keys of a lost slot in the background
 VOTE_TRANSFER_SECONDS = 10      # in addition to the server's own delay
 NODE_TIMEOUT_SECONDS_MAX = 60   # the server clamps cluster-node-timeout to this value
-VOTERS_LEAST = 3                # with fewer, nodes of Tarn report a weakness
 NO_FUNCTIONS_BYTES = 10         # of a dump: version and checksum
 
 
@@ -325,18 +323,6 @@ def settle(cluster: Cluster) -> None:
     wait_until("all nodes agree on slot ownership", settled)
     for link in alive.values():
         link.close()
-
-
-def shard_for(cluster: Cluster, place: Place, leaving: Iterable[str] = ()) -> str:
-    """The ID of the primary that needs a copy there most. Nodes that leave do not count, by their IDs."""
-    away = set(leaving)
-    shards: Dict[str, List[Place]] = {
-        shard[0].id: [node.place for node in shard
-                      if not node.failed and node.id not in away and node.address != place.address]
-        for shard in cluster.shards if shard[0].slots and shard[0].id not in away}
-    if not shards:
-        raise NodeError("cannot assign the replica: no other shard owns slots")
-    return neediest_shard(place, shards)
 
 
 def refuse_stray_keys(cluster: Cluster, node: Node) -> None:

@@ -7,23 +7,23 @@ from __future__ import annotations
 import argparse
 import json
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import asdict, dataclass, field
-from typing import Any, Dict, Iterable, List, Optional, Sequence, Tuple, Union
+from typing import Any, Dict, Iterable, List, Optional, Sequence, Tuple
 
-from rich.console import Console
-
-from ...connection.link import Access, NodeError, Refusal
+from ...command_line import Parser, checked
+from ...connection.link import NodeError, Refusal
 from ...model.cluster import READERS, Cluster
 from ...model.effort import size_text
 from ...model.index_info import read_indexes
 from ...model.key_file import key_text
 from ...model.labels import Names
+from ...model.memory_patterns import ANSWER_SECONDS_MAX, read_patterns
 from ...model.node import Node, count_text, named_fields
 from ...model.single_server import read_servers
-from ...model.versions import version_of
+from ..common.arguments import add_node_options, connect, parse_count
+from ..common.screen import new_console
 
-ANSWER_SECONDS_MAX = 60
 LARGEST_KEYS_SHOWN = 10
 NOTABLE_SHARE = 0.01
 SAVABLE_BYTES_MIN = 1 << 20     # dictionaries would use up a smaller saving
@@ -128,38 +128,6 @@ class Report:  # pylint: disable=too-many-instance-attributes
         return _sum([*self.groups.values(), self.other])
 
 
-def _ask(cluster: Cluster, node: Node) -> Union[Dict[str, Any], str]:
-    """Returns the node's reply, or the reason why there is none."""
-    if node.problem:
-        return node.problem
-    try:
-        with closing(cluster.link(node, ANSWER_SECONDS_MAX)) as link:
-            reply = link.ask_each([("MEMORY", "PATTERNS")])[0]
-    except NodeError as error:
-        return str(error)
-    if not isinstance(reply, Refusal):
-        return named_fields(reply)
-    if "unknown subcommand" in str(reply).lower():
-        return f"{node.address} runs {version_of(node)}, which does not support this report: it requires Tarn 0.4.0 or later"
-    return f"{node.address} refused MEMORY PATTERNS: {reply}"
-
-
-def read_savable_bytes(cluster: Cluster, node: Node) -> Optional[int]:
-    """Returns the node's estimate of what value-compression can still save, or None if it gives none. A user who may not
-    read all keys gets an estimate of 0, so 0 counts only if ACL GETUSER shows that access."""
-    reply = _ask(cluster, node)
-    rows = [] if isinstance(reply, str) else [named_fields(row) for row in (*reply["patterns"], reply["other"])]
-    if not rows or "savable-bytes" not in rows[0]:
-        return None
-    if savable := sum(row["savable-bytes"] for row in rows):
-        return int(savable)
-    with closing(cluster.link(node)) as link, suppress(NodeError):
-        user = named_fields(link.ask("ACL", "GETUSER", cluster.access.user or "default") or ())
-        if {b"~*", b"%R~*"} & set(user.get("keys", b"").split()) and user.get("databases", b"alldbs") == b"alldbs":
-            return 0
-    return None
-
-
 def _add_indexes(report: Report, cluster: Cluster) -> None:
     """Adds the search indexes, the largest first. One node answers FT.INFO for all shards."""
     node = next((node for node in cluster.nodes.values() if node.slots and not node.problem), None)
@@ -182,7 +150,7 @@ def _add_indexes(report: Report, cluster: Cluster) -> None:
 def read_report(cluster: Cluster) -> Report:
     """Asks all nodes at once. If a primary does not reply, its keys are counted on a replica."""
     with ThreadPoolExecutor(READERS) as readers:
-        replies = dict(zip(cluster.nodes, readers.map(lambda node: _ask(cluster, node), cluster.nodes.values())))
+        replies = dict(zip(cluster.nodes, readers.map(lambda node: read_patterns(cluster, node), cluster.nodes.values())))
     report = Report(names=Names(cluster.nodes.values()))
     for shard in cluster.shards:
         counted = next((node for node in shard if not isinstance(replies[node.id], str)), None)
@@ -287,8 +255,17 @@ def report_lines(report: Report, top: int, is_single: bool) -> List[str]:
     return [*lines, "", *map(report.names, report.problems)] if report.problems else lines
 
 
-def show_memory(args: argparse.Namespace, console: Console, access: Access) -> int:
+def add_options(parser: Parser, _verb: str) -> None:
+    """Adds the options of the subcommand."""
+    add_node_options(parser)
+    parser.add_argument("--top", type=checked(parse_count), default=20, metavar="N",
+                        help="show the N largest patterns, in addition to the busiest ones (default: 20)")
+    parser.add_argument("--json", action="store_true", help="print all patterns as JSON")
+
+
+def execute(parser: Parser, args: argparse.Namespace) -> int:
     """Prints the report. Returns 1 if a node is missing from it."""
+    access, console = connect(parser, args), new_console()
     cluster = read_servers(args.node, access, counts_slots=False)
     report = read_report(cluster)
     if args.json:

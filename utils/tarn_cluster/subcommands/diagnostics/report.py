@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import argparse
 import io
 import json
 import os
@@ -19,17 +20,18 @@ from typing import Any, BinaryIO, Dict, Iterator, List, Sequence, Tuple
 from rich.console import Console
 
 from ... import VERSION
-from ...command_line import Parser, checked
+from ...command_line import Parser, checked, own_commit
+from ...connection.endpoint import local_path
 from ...connection.link import Link, NodeError
 from ...model.cluster import READERS, Cluster
 from ...model.node import count_text, named, read_nodes
 from ...model.settings import read_settings
 from ...model.single_server import read_servers
-from ...model.versions import own_commit
 from ...planning.check.findings import findings
-from ..backup.storage import local_path
-from ..common.screen import PLAIN_WIDTH, as_json, show_status
-from ..topology.verbs import GLANCE_SECONDS, Run
+from ..common.arguments import add_node_options, connect
+from ..common.run import Run
+from ..common.screen import PLAIN_WIDTH, as_json, new_console, show_status
+from ..status.status_verbs import GLANCE_SECONDS, StatusRun
 from .report_node import ANSWER_SECONDS_MAX, NodeReport, utc_text
 from .report_redaction import redact
 from .report_web import collect_web, events_text, web_files
@@ -47,14 +49,21 @@ def _port(text: str) -> int:
     return int(text)
 
 
-def add_options(parser: Parser) -> None:
-    """Adds the arguments of `report`."""
+def add_options(parser: Parser, _verb: str) -> None:
+    """Adds the options of the subcommand."""
+    add_node_options(parser)
     parser.add_argument("file", nargs="?", type=checked(local_path), metavar="FILE",
                         help="the archive to create, or - for standard output (default: tarn-report-TIME.tar.gz)")
     parser.add_argument("--key-names", action="store_true",
                         help="include the key names of slow commands, hot keys and unsafe scripts")
     parser.add_argument("--metrics-port", type=checked(_port), default=0, metavar="PORT",
                         help="read events and recent metrics from this port of --node (default: its metrics-port)")
+
+
+def execute(parser: Parser, args: argparse.Namespace) -> int:
+    """Runs the subcommand, and returns the exit code."""
+    access = connect(parser, args, keeps_password=True, is_optional=True)
+    return ReportRun(args, new_console(), access).report()
 
 
 @contextmanager
@@ -155,7 +164,7 @@ class ReportRun(Run):
         console = Console(file=io.StringIO(), markup=False, highlight=False, emoji=False, color_system=None, width=PLAIN_WIDTH)
         files["status.json"] = as_json(cluster, findings(read_settings(cluster)))
         with console.capture() as text:
-            Run(self.args, console, self.access).check_cluster(cluster)
+            StatusRun(self.args, console, self.access).check_cluster(cluster)
         files["check.txt"] = text.get()
         measures = cluster.spent_usec and not any(node.problem for node in cluster.nodes.values())
         with console.capture() as text:

@@ -77,7 +77,7 @@ def _parse_rate(text: str) -> float:
     raise ValueError(f"{text!r} is not a rate between 0 and 1: expected a value such as 0.01 or 1e-6")
 
 
-def add_options(parser: Parser) -> None:
+def add_options(parser: Parser, _verb: str) -> None:
     """The options of the verb."""
     many = _number(COUNT_UNITS, 1, COUNT_MAX, "5000, 250K, 100M or 1.5G")
     size = _number(SIZE_UNITS, 0, VALUE_BYTES_MAX, "300, 4K or 1.5M")
@@ -199,3 +199,12 @@ def report(args: argparse.Namespace) -> str:
     if args.json:
         return json.dumps({f"{name}_bytes": size for name, size in needs._asdict().items()}, indent=2)
     return "\n".join(_lines(key, args, needs))
+
+
+def execute(parser: Parser, args: argparse.Namespace) -> int:
+    """Runs the subcommand, and returns the exit code."""
+    try:
+        print(report(args), flush=True)
+    except ValueError as error:
+        parser.error(str(error))
+    return 0

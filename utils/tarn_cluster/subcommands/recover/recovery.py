@@ -13,7 +13,8 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from typing import Callable, Dict, FrozenSet, Iterator, List, Optional, Tuple
 
-from ...command_line import agreed
+from ...command_line import Parser, add_plan_options, agreed, checked
+from ...connection.endpoint import parse_endpoint
 from ...connection.link import Access, Link, LoadingError, NodeError, PasswordError, RefusedError, Word, ip_address
 from ...connection.suggestion import suggest
 from ...model.cluster import Cluster, find_foreign_peer, read_cluster
@@ -28,10 +29,12 @@ from ...planning.check.trouble import either
 from ...planning.quorums import intention_words
 from ...planning.settings_overrides import Overrides
 from ..common import heal
+from ..common.arguments import add_node_options, connect
 from ..common.members import NO_FUNCTIONS_BYTES, PATIENCE_SECONDS, wait_until
+from ..common.run import Run
+from ..common.screen import new_console
 from ..common.settings_change import Alignment
 from ..settings.settings_verbs import SettingsRun
-from ..topology.verbs import Run
 from .recovery_plan import RecoveryPlan, ShardPlan, loss_lines, make_plan, step_lines
 from .recovery_sites import home_survivors
 from .survivors import Survivors, View, is_serving, survey
@@ -44,6 +47,20 @@ POLL_SECONDS = 0.3
 MERGE_LOSS = ("Writes that only the old cluster accepted, even if they were acknowledged. Its primaries save their keys in "
               "divergence files, which `tarn-log diverged keys DIR` lists. Keys of unsharded databases may instead stay on "
               "their old primary, which `tarn-cluster check` then reports.")
+
+
+def add_options(parser: Parser, _verb: str) -> None:
+    """Adds the options of the subcommand."""
+    add_node_options(parser)
+    add_plan_options(parser)
+    parser.add_argument("address", nargs="*", type=checked(parse_endpoint), metavar="ADDRESS",
+                        help="a surviving node that --node does not know, or an empty node to add as a replacement")
+
+
+def execute(parser: Parser, args: argparse.Namespace) -> int:
+    """Runs the subcommand, and returns the exit code."""
+    access = connect(parser, args, keeps_password=True)
+    return RecoveryRun(args, new_console(), access).recover()
 
 
 class RecoveryRun(Run):

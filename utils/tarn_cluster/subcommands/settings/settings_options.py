@@ -9,7 +9,11 @@ import argparse
 import re
 from typing import Callable, Dict, List, NamedTuple, Sequence
 
-from ...command_line import Parser
+from ...command_line import Parser, add_force_option, add_plan_options
+from ...connection.endpoint import parse_name
+from ..common.arguments import add_node_options, connect
+from ..common.screen import new_console
+from .settings_verbs import SettingsRun
 
 _SHIELD = "\0"                  # no argument of a program has this character
 
@@ -40,8 +44,12 @@ ACTIONS: Dict[str, Dict[str, Action]] = {
 }
 
 
-def describe(parser: Parser, verb: str) -> None:
-    """Adds the actions to the verb's help."""
+def add_options(parser: Parser, verb: str) -> None:
+    """Adds the options of the subcommand, and its actions to the help."""
+    add_node_options(parser)
+    add_plan_options(parser)
+    if verb == "config":
+        add_force_option(parser)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.usage = "%(prog)s [ACTION] [OPTION...]"
     parser.description = f"{parser.description}\n\nactions:\n" + "\n".join(
@@ -62,3 +70,14 @@ def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
         parser.error(f"{args.verb} takes one of: "
                      + ", ".join(f"{name} {each.arguments}" for name, each in ACTIONS[args.verb].items()))
     return args
+
+
+def execute(parser: Parser, args: argparse.Namespace) -> int:
+    """Runs the subcommand, and returns the exit code."""
+    if args.action == "copy":
+        try:
+            args.words[0] = parse_name(args.words[0])
+        except ValueError as error:
+            parser.error(str(error))
+    access = connect(parser, args, refuses_eviction=True)
+    return int(getattr(SettingsRun(args, new_console(), access), args.verb)())

@@ -7,11 +7,9 @@ from typing import Iterator, List, NamedTuple, Optional, Sequence, Tuple
 from ...model.cluster import Cluster
 from ...model.effort import size_text
 from ...model.node import Node, count_text, named
-from ...model.sites import LAG_SECONDS_MAX, SiteShard, is_candidate, lag_of, site_shards, standby_shards
+from ...model.sites import EPOCH_FLOOR_STEP, LAG_SECONDS_MAX, SiteShard, is_candidate, lag_of, site_shards, standby_shards
 from ...model.writability import disk_problem, memory_shortage, shortages
 from ...planning.check.findings import of_settings
-
-EPOCH_FLOOR_STEP = 1_000_000    # src/core/oplog/epoch_floor.h
 
 
 def switch_errors(cluster: Cluster) -> Iterator[str]:

@@ -15,7 +15,7 @@ from ...model.settings import read_settings
 from ...model.sites import site_shards
 from ...model.writability import check_disks, disk_problem, write_problem
 from ..common.members import PATIENCE_SECONDS, wait_until
-from ..topology.verbs import Run
+from ..common.run import Run
 from .site_plans import Promotion, accepts_writes, plan_promotion, writable
 
 PROBE_SECONDS = 0.6             # for an answer from the other site

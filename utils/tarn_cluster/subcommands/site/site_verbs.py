@@ -17,13 +17,13 @@ from ...model.settings import read_settings
 from ...model.writability import check_disks, write_problem
 from ...planning.check.findings_sites import require_leader
 from ..common.members import PATIENCE_SECONDS, forget
-from ..topology.verbs import Run
+from ..topology.verbs import TopologyRun
 from .site_plans import switch_errors, switch_objections
 
 POLL_SECONDS = 0.1
 
 
-class SiteRun(Run):
+class SiteRun(TopologyRun):
     """One call of `site`."""
 
     def status(self) -> int:

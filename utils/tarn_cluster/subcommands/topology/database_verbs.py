@@ -8,20 +8,23 @@ import sys
 from contextlib import closing, suppress
 from typing import Any, Dict, List, Optional
 
-from ...command_line import Parser, agreed, checked
+from ...command_line import Parser, add_plan_options, agreed, checked
 from ...connection.link import Link, NodeError
 from ...model.cluster import Cluster
 from ...model.database_set import DatabaseSet, databases_text, parse_databases, threshold_of
 from ...model.node import Node, count_text
 from ...model.slots import ANCHOR
 from ...planning.unsafe_scripts import sharding_warnings, steps_on_one_shard
+from ..common.arguments import add_node_options, connect
 from ..common.members import set_sharded, wait_until
-from ..common.screen import DATABASE_0_IS_UNSHARDED, database_line, databases
-from .verbs import Run
+from ..common.run import Run
+from ..common.screen import DATABASE_0_IS_UNSHARDED, database_line, databases, new_console
 
 
-def add_options(parser: Parser) -> None:
+def add_options(parser: Parser, _verb: str) -> None:
     """Adds the options of the subcommand."""
+    add_node_options(parser)
+    add_plan_options(parser)
     parser.epilog = ("LIST consists of numbers and ranges, such as 0,2,5-9, or is 'none'. A change copies no keys, and "
                      "requires one shard to own all slots.")
     for name, text in (("--shard", "distribute these databases across all shards"),
@@ -31,8 +34,8 @@ def add_options(parser: Parser) -> None:
     parser.add_argument("--json", action="store_true", help="print the output as JSON; a change then requires --yes")
 
 
-def check_options(parser: Parser, args: argparse.Namespace) -> None:
-    """Exits with a usage error if the options contradict each other."""
+def execute(parser: Parser, args: argparse.Namespace) -> int:
+    """Runs the subcommand, and returns the exit code."""
     is_relative = args.shard is not None or args.unshard is not None
     if is_relative and args.sharded is not None:
         parser.error("--sharded cannot be combined with --shard or --unshard")
@@ -40,6 +43,8 @@ def check_options(parser: Parser, args: argparse.Namespace) -> None:
         parser.error("--shard and --unshard name the same database")
     if args.json and (is_relative or args.sharded is not None) and (args.dry_run or not args.yes):
         parser.error("--json prints no plan, so a change requires --yes and cannot use --dry-run")
+    access = connect(parser, args)
+    return DatabasesRun(args, new_console(), access).databases()
 
 
 class DatabasesRun(Run):

@@ -1,67 +1,46 @@
-"""What each verb of tarn-cluster does, from reading the cluster to saying how it ended."""
+"""The subcommands that add and remove nodes, and migrate slots."""
 
 from __future__ import annotations
 
 import argparse
-import json
-import sys
-import time
-from typing import Dict, List, Optional, Sequence, Tuple, Union
+from typing import Dict, List, Optional, Sequence, Union
 
 from rich.console import Console
 
 from ...command_line import NOT_FINISHED, agreed
 from ...connection.link import Access, Address, NodeError
-from ...model.cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
+from ...model.cluster import Cluster, read_bytes, read_cluster, slot_load
 from ...model.database_set import databases_text
 from ...model.effort import amount_of, measure_echo, plan_text
-from ...model.labels import Names
-from ...model.node import Node, Place, count_text, named, slot_ranges
-from ...model.output_limit import low_limit_advice
+from ...model.node import FORMER_COUNT, Node, Place, count_text, named, slot_ranges
 from ...model.settings import read_settings
-from ...model.single_server import read_servers
 from ...model.sites import status_lines as site_lines
 from ...model.slots import ANCHOR, SLOTS, Move
-from ...model.versions import version_notes
 from ...planning import capacity_plans, plan, quorums, reassignment, sharding_choice, site_layout, unsafe_scripts
 from ...planning.check import compression
-from ...planning.check.findings import (divergence_notes, findings, growth_notes, incident_notes, kept_file_notes, of_settings,
-                                        quorum_notes, swap_notes, sync_notes, unsharded_notes)
+from ...planning.check.findings import of_settings, unsharded_notes
 from ...planning.check.findings_membership import LONE_NODE_WARNING, outsider_finding
 from ...planning.check.findings_sites import require_leader
-from ...planning.check.findings_users import user_notes
 from ...planning.check.forwarding import NO_PORTS, port_lines
-from ...planning.check.risk_notes import risk_notes
-from ...planning.check.settings_pending import pending_notes, requirepass_warnings
-from ...planning.check.site_notes import rescue_notes, setup_notes
-from ...planning.check.surplus import surplus_notes
 from ...planning.layout import shards_of, with_standby
-from ...planning.quorums import asynchronous_notes, intended_quorum_notes
-from ...planning.settings_overrides import lowered_quorum_notes
+from ...planning.reassignment import shard_for
 from ..common import heal
 from ..common.atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
 from ..common.joiner import Joiner
 from ..common.members import (choose_sharded, create, forget, is_begun, new_nodes, read_after_election, refuse_stray_keys,
-                              replicate, set_sharded, settle, shard_for, slots_of, wait_for_copies, wait_for_standby)
+                              replicate, set_sharded, settle, slots_of, wait_for_copies, wait_for_standby)
 from ..common.move import Mover
-from ..common.screen import as_json, show_moves, show_status, watch
-from ..undo.undo_logs import FORMER_COUNT
+from ..common.run import Run
+from ..common.screen import show_moves, show_status, watch
 
-NOT_WELL = 1                    # the exit code of `check` with findings
-REFRESH_SECONDS = 2
-GLANCE_SECONDS = 1             # for the load that `status` shows
 LOAD_SECONDS = 10              # for that which `rebalance` evens out
 
 
-class Run:
-    """One call of the program."""
-
-    names = Names()     # of the cluster that was read last
+class TopologyRun(Run):
+    """One call of a subcommand that changes nodes or slots."""
 
     def __init__(self, args: argparse.Namespace, console: Console, access: Access) -> None:
-        self.args = args
-        self.console = console
-        self.access = access
+        super().__init__(args, console, access)
         self._running: List[Move] = []     # atomic moves that were under way before this run
         # What an interrupted run left: slots that have moved in part, and marks without a meaning.
         self._half_moved: List[Move] = []
@@ -73,104 +52,6 @@ class Run:
     @property
     def _begun(self) -> List[Move]:
         return [*self._running, *self._half_moved]
-
-    def say(self, text: str) -> None:
-        """Prints a line, in which nodes have their names in cluster-peers."""
-        self.console.print(self.names(text), soft_wrap=True)
-
-    def say_list(self, title: str, lines: Sequence[str]) -> None:
-        """Prints indented lines under a title, or nothing if there are none."""
-        if lines:
-            self.say("\n    ".join([f"{title}:", *lines]))
-
-    def use_names(self, cluster: Cluster) -> Cluster:
-        """Makes say() use the names of this cluster's nodes, and returns the cluster."""
-        self.names = Names(cluster.nodes.values())
-        return cluster
-
-    def read(self) -> Cluster:
-        """The cluster of --node."""
-        return self.use_names(read_cluster(self.args.node, self.access))
-
-    def read_nodes(self) -> Cluster:
-        """The same without the figures of the slots, which is much faster."""
-        return self.use_names(read_cluster(self.args.node, self.access, counts_slots=False))
-
-    # ---- looking ----
-
-    def status(self) -> int:
-        """Shows the cluster, again and again with --watch."""
-        cluster = read_servers(self.args.node, self.access)
-        if self.args.json:
-            print(json.dumps(as_json(cluster, findings(read_settings(cluster))), indent=2))
-            return 0
-        while self.args.watch:
-            cluster, load = self._read_load(cluster, REFRESH_SECONDS)
-            with self.console.capture() as text:
-                show_status(self.console, cluster, load)
-            sys.stdout.write(("\x1b[H\x1b[J" if self.console.is_terminal else "\n") + text.get())
-            sys.stdout.flush()
-        show_status(self.console, *self._read_load(cluster, GLANCE_SECONDS if cluster.spent_usec else 0))
-        return 0
-
-    def _read_load(self, before: Cluster, seconds: float) -> Tuple[Cluster, List[Optional[float]]]:
-        """Reads the cluster again so much later, and the load of its slots meanwhile."""
-        time.sleep(max(before.read_at + seconds - time.monotonic(), 0))
-        try:
-            after = read_servers(self.args.node, self.access) if seconds else before
-        except NodeError:
-            if before.is_single:
-                raise
-            after = read_again(before)
-        return after, slot_load(before, after)
-
-    def check(self) -> int:
-        """Lists the problems that need attention. Notes do not affect the exit code."""
-        if advice := low_limit_advice(self.args.node, self.access):     # first, because reading the cluster may fail
-            self.say(f"Warning: {advice}")
-        return self.check_cluster(read_settings(read_servers(self.args.node, self.access, counts_slots=False)), bool(advice))
-
-    def check_cluster(self, cluster: Cluster, has_warned: bool = False) -> int:
-        """Runs `check` on a cluster whose settings have been read. All is well only if there is no note either, and the
-        caller has not warned."""
-        self.use_names(cluster)
-        said = [*site_lines(cluster), *version_notes(cluster), *asynchronous_notes(cluster),
-                *unsharded_notes(cluster), *growth_notes(cluster),
-                *incident_notes(cluster), *intended_quorum_notes(cluster), *surplus_notes(cluster),
-                *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
-                *divergence_notes(cluster), *kept_file_notes(cluster),
-                *user_notes(cluster), *compression.compression_notes(cluster),
-                *capacity_plans.replica_notes(cluster), *unsafe_scripts.check_notes(cluster), *risk_notes(cluster),
-                *setup_notes(cluster), *rescue_notes(cluster), *pending_notes(cluster), *requirepass_warnings(cluster)]
-        for note in said:
-            self.say(note)
-        found = findings(cluster)
-        for finding in found:
-            self.say(f"{finding.text}\n    {finding.command}")
-        if not found:
-            has_risks = has_warned or any(note.startswith(("Note:", "Warning:")) for note in said)
-            self.say("No other problems were found." if has_risks else "All is well.")
-        return NOT_WELL if found else 0
-
-    def scripts(self) -> int:
-        """Lists the scripts that are unsafe to shard, or forgets them."""
-        cluster = self.read_nodes()
-        if not unsafe_scripts.recording_nodes(cluster):
-            raise NodeError("the nodes of this cluster do not record unsafe scripts: this needs a newer version of Tarn")
-        if self.args.reset:
-            self.say("The cluster forgets all unsafe scripts until they run again. If the balancer is waiting because of "
-                     "them, it can then migrate slots.")
-            if agreed(self.args):
-                unsafe_scripts.reset(cluster)
-            return 0
-        scripts = unsafe_scripts.read(cluster)
-        if scripts is None:
-            raise NodeError(f"cannot read the unsafe scripts. {unsafe_scripts.NO_PERMISSION}")
-        if self.args.json:
-            print(json.dumps([script._asdict() for script in scripts], indent=2))
-        else:
-            self.say("\n".join(unsafe_scripts.report(cluster, scripts)))
-        return 0
 
     # ---- moving slots ----
 

@@ -10,7 +10,6 @@ from ...model.node import Node
 
 EARLIEST = "tarn_undo_earliest_ms"
 OFFSET = "tarn_undo_offset"
-FORMER_COUNT = "tarn_undo_former_logs"
 
 
 @dataclass

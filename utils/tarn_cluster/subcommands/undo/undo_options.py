@@ -6,11 +6,14 @@ import argparse
 import os
 from typing import Any, Optional
 
-from ...command_line import Parser, checked
+from ...command_line import Parser, add_plan_options, checked
 from ...connection import tls
 from ...connection.endpoint import parse_name
 from ...model.times import parse_time
+from ..common.arguments import add_json_option, add_node_options, connect
+from ..common.screen import new_console
 from .undo_clocks import TRUST_OPTION
+from .undo_verbs import UndoRun
 
 TIME_TEXT = ("TIME formats: 10:42, 10:42:05.250, '2026-12-26 10:42:05' (each with an optional UTC offset such as "
              "+01:00 or Z), @1798281725 (Unix time), '10m ago' (s, m, h or d), or now. A time without an offset is "
@@ -50,14 +53,14 @@ def _database(text: str) -> int:
     return int(text)
 
 
-def add_history_options(parser: Parser) -> None:
+def _add_history_options(parser: Parser) -> None:
     """Options of `history`."""
     parser.epilog = TIME_TEXT
     parser.add_argument("--since", action=_Once, type=checked(parse_time), metavar="TIME",
                         help="list changes from this time on (default: all retained history)")
     parser.add_argument("--shard", action=_Once, type=checked(parse_name), metavar="NODE",
                         help="show only the shard that this node belongs to")
-    parser.add_argument("--json", action="store_true", help="print the output as JSON")
+    add_json_option(parser)
     keys = parser.add_argument_group("key history", "With any of these options, history lists when and how "
                                                         "individual keys changed.")
     keys.add_argument("--key", dest="names", action="append", default=[], metavar="NAME",
@@ -83,7 +86,7 @@ def _take_private_key(args: argparse.Namespace) -> None:
     args.names = [name for name in args.names if name != args.key]
 
 
-def add_choice_options(parser: Parser) -> None:
+def _add_choice_options(parser: Parser) -> None:
     """Options of `diff` and `undo`: the moment, and the keys."""
     parser.epilog = TIME_TEXT
     moment = parser.add_mutually_exclusive_group(required=True)
@@ -117,14 +120,8 @@ def _add_trust_option(parser: Parser) -> None:
                         help="accept an ambiguous time on nodes older than 0.4.0; this can select the wrong writes")
 
 
-def check_options(parser: Parser, args: argparse.Namespace) -> None:
+def _check_choice_options(parser: Parser, args: argparse.Namespace) -> None:
     """Refuses options that do not fit together, and sets the options that others imply."""
-    if args.verb == "history":
-        _take_private_key(args)
-    if args.verb == "backup" and args.at and args.allow_stale:
-        parser.error("--allow-stale cannot be combined with --at, which needs all primaries")
-    if args.verb not in ("diff", "undo"):
-        return
     has_keys = args.match or args.keys or args.db is not None
     if args.only_functions and has_keys:
         parser.error("--only-functions cannot be combined with --match, --keys or --db")
@@ -146,3 +143,26 @@ def add_backup_options(parser: Parser) -> None:
                              "support it)")
     _add_trust_option(parser)
     parser.set_defaults(before=None, keys=None, shard=None)
+
+
+def add_options(parser: Parser, verb: str) -> None:
+    """Adds the options of the subcommand."""
+    add_node_options(parser, has_tls=verb != "history")
+    if verb == "history":
+        _add_history_options(parser)
+        return
+    if verb == "undo":
+        add_plan_options(parser)
+    else:
+        add_json_option(parser)
+    _add_choice_options(parser)
+
+
+def execute(parser: Parser, args: argparse.Namespace) -> int:
+    """Runs the subcommand, and returns the exit code."""
+    if args.verb == "history":
+        _take_private_key(args)
+    else:
+        _check_choice_options(parser, args)
+    access = connect(parser, args)
+    return int(getattr(UndoRun(args, new_console(), access), args.verb)())

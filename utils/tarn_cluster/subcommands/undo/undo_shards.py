@@ -9,10 +9,10 @@ from typing import AbstractSet, Callable, Dict, Iterable, List, NamedTuple, Sequ
 
 from ...connection.link import Access, Address, Link, NodeError
 from ...model.cluster import Cluster, read_cluster
-from ...model.node import Node, check_port, parse_info
+from ...model.node import FORMER_COUNT, Node, check_port, parse_info
 from ...model.slots import SLOTS
 from .undo_job import UndoJobs
-from .undo_logs import EARLIEST, FORMER_COUNT, former_shards, widest
+from .undo_logs import EARLIEST, former_shards, widest
 
 CHAIN_MAX = 8                   # replicas of replicas
 APART_MS_MAX = 100              # harmless between the clocks of two nodes ...

@@ -20,11 +20,8 @@ from ...model.key_file import key_text, read_keys
 from ...model.labels import Names
 from ...model.node import Node, count_text, printable
 from ...model.search_indexes import Definition, missing_indexes
-from ...model.single_server import read_servers
 from ...model.slots import ANCHOR, SLOTS, slot_of
 from ...model.times import Point, When, moment_text
-from ..backup.backup_moment import MomentBackup
-from ..backup.backup_session import BackupSession
 from ..common.screen import watch
 from . import key_history
 from .undo_clocks import TRUST_OPTION, ClockCheck
@@ -198,18 +195,6 @@ class UndoRun:
             return 0
         self.shards.read_again()
         return 0 if self._apply_functions(functions) else NOT_FINISHED
-
-    def backup(self) -> int:
-        """Fetches RDB files of one point in time, and the current users and overrides."""
-        session = BackupSession(self.args, self.console, read_servers(self.args.node, self.jobs.access)
-                                if self.shards.is_single else self.shards.cluster)
-        goal = self._read_goal(self.shards.owners(frozenset(range(SLOTS))))
-        job = MomentBackup(self.jobs, self.shards, goal, session.location)
-        self._warnings += self._check_clocks(goal, (node for source in job.sources for node in source.nodes))
-        self.say(*job.source_lines(), *map(self._names, self._warnings))
-        seconds = session.run(job)
-        self.say(*map(self._names, job.notes), *job.result_lines(seconds))
-        return session.finish(job)
 
     # ---- what the user asks for ----
 

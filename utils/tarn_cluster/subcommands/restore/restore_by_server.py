@@ -8,7 +8,7 @@ MIGRATE goes from Tarn to Tarn and tells the moment itself."""
 from __future__ import annotations
 
 import time
-from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from concurrent.futures import Future, FIRST_COMPLETED, ThreadPoolExecutor, wait
 from contextlib import closing
 from typing import Collection, Dict, Iterable, List, Mapping, Optional, Sequence, Set, Tuple
 
@@ -19,7 +19,7 @@ from ...model.index_info import creation_of, read_indexes
 from ...model.node import count_text, database_keys, parse_info
 from ...model.search_indexes import Definition
 from ...model.slots import ANCHOR, SLOTS, slot_of
-from .backup import Shard
+from ..backup.backup import Shard
 from .local_server import LocalServer
 from .rdb_batches import Sample
 from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, target_lead_seconds

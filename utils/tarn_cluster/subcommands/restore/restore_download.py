@@ -10,10 +10,11 @@ from contextlib import contextmanager
 from typing import Callable, Iterator
 
 from ...connection.cancellation import Stopped, on_stop
+from ...connection.endpoint import is_url
 from ...connection.link import NodeError
-from .backup import Shard, check_digest
+from ..backup.backup import Shard, check_digest
+from ..backup.storage import LocalStorage, RemoteStorage
 from .rdb_batches import DecodeError, Input
-from .storage import LocalStorage, RemoteStorage, is_url
 
 
 @contextmanager

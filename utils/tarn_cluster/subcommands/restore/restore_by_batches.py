@@ -18,7 +18,7 @@ from ...model.database_set import is_sharded
 from ...model.node import count_text, printable
 from ...model.search_indexes import Definition
 from ...model.slots import ANCHOR, SLOTS, slot_of
-from .backup import Shard
+from ..backup.backup import Shard
 from .rdb_batches import Batch, BatchReader, Command, Content, commands_of
 from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, Wishes, target_now_ms
 from .restore_download import streamed

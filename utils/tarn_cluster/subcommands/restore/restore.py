@@ -16,7 +16,7 @@ from ...model.libraries import (Libraries, build_dump, differences, has_server_o
 from ...model.node import count_text, owners_of, parse_info, printable, read_nodes
 from ...model.search_indexes import Definition
 from ...model.slots import ANCHOR, SLOTS
-from .backup import Shard
+from ..backup.backup import Shard
 
 PATIENCE_SECONDS = 60           # slots may move meanwhile, and a replica may take over
 RETRY_SECONDS = 0.5

@@ -24,8 +24,8 @@ from ...planning.option_risks import option_risks
 from ...planning.quorums import option_warnings
 from ...planning.settings_overrides import Command, Overrides
 from ...planning.user_risks import gains_passwords, lockout_warnings, login_changes, rules_of
+from ..backup.backup_config import SavedConfig
 from ..common.settings_change import can_store, send, store, user_command
-from .backup_config import SavedConfig
 
 # ACL SETUSER applies all rules or none, and names the first invalid one. With this last rule it only validates.
 INVALID_RULE = "tarn-cluster-validation"

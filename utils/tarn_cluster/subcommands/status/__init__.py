@@ -1,0 +1,1 @@
+"""The subcommands `status`, `check` and `scripts`."""
