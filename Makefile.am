@@ -175,20 +175,18 @@ dist_bin_SCRIPTS = utils/tarn-cluster utils/move-from-redis
 dist_man1_MANS = utils/tarn-cluster.1 utils/move-from-redis.1
 clustertooldir = $(bindir)/../share/tarn/tarn_cluster
 clustertool_DATA = commit.txt
-install-data-local:
-	(cd $(top_srcdir)/utils/tarn_cluster && find . -name '*.py') | while read -r module; do \
-		$(MKDIR_P) "$(DESTDIR)$(clustertooldir)/$${module%/*}" && \
-		$(INSTALL_DATA) $(top_srcdir)/utils/tarn_cluster/$$module "$(DESTDIR)$(clustertooldir)/$$module" || exit; done
-uninstall-local:
-	rm -rf "$(DESTDIR)$(clustertooldir)"
 completionsdir = $(datadir)/bash-completion/completions
 dist_completions_DATA = utils/completions/tarn-cluster utils/completions/tarn-server
 # bash looks for a file with the name of the program.
 completed_as_server = tarn-log tarn-snapshot move-from-redis
 install-data-hook:
+	(cd $(top_srcdir)/utils/tarn_cluster && find . -name '*.py') | while read -r module; do \
+		$(MKDIR_P) "$(DESTDIR)$(clustertooldir)/$${module%/*}" && \
+		$(INSTALL_DATA) $(top_srcdir)/utils/tarn_cluster/$$module "$(DESTDIR)$(clustertooldir)/$$module" || exit; done
 	cd "$(DESTDIR)$(completionsdir)" && for name in $(completed_as_server); do \
 		$(INSTALL_DATA) tarn-server $$name || exit; done
 uninstall-hook:
+	rm -rf "$(DESTDIR)$(clustertooldir)"
 	for name in $(completed_as_server); do rm -f "$(DESTDIR)$(completionsdir)/$$name"; done
 
 monitoringdir = $(pkgdatadir)/monitoring
