@@ -43,6 +43,6 @@ class PreStopTest(unittest.TestCase):
 
     def test_the_last_copy_waits_for_pending_pods_although_other_shards_are_ready(self) -> None:
         own = Pod("1", False, "last copy", 6)
-        for nodes in (6, 0):    # Older servers report no size.
+        for nodes in (6, 0):    # A server without a topology reports no size.
             self.assertEqual(reason_to_wait(own, [own, *[Pod("", True, "", nodes)] * 4]), "last copy")
             self.assertFalse(reason_to_wait(own, [own, *[Pod("", True, "", nodes)] * 5]))

@@ -10,12 +10,12 @@ from typing import Any, Callable, Iterator, List, Sequence, Tuple
 from unittest import mock
 
 from compat.cluster import Node, serves, wait_until
-from tarn_cluster.connection.link import Access, Address, Link, NodeError, Refusal, Word
+from tarn_cluster.connection.link import Access, Address, Link, NodeError, Word
 from tarn_cluster.main import main
 from tarn_cluster.model.jobs import DIALECTS, Dialect, find_dialect
 from tarn_cluster.model.slots import SLOTS, Move
 from tarn_cluster.subcommands.common import atomic_move
-from tarn_cluster.subcommands.common.atomic_move import AtomicMover, NotOffered, why_not_atomic
+from tarn_cluster.subcommands.common.atomic_move import AtomicMover, why_not_atomic
 from tarn_cluster.subcommands.common.members import create, new_nodes
 from tarn_cluster.subcommands.topology import verbs
 
@@ -246,10 +246,6 @@ class ScriptedNodes(unittest.TestCase):
         nodes.nodes[C].problem = "does not answer"
         self.assertIn("marked as migrating or importing: 9000", why_not_atomic(nodes, [Move(A, B, (5,))]))
         self.assertEqual(why_not_atomic(nodes, [Move(A, B, (5, 9000))]), "")
-        # The cluster knows the version of a node that is down.
-        refusal = Refusal("Nodes of an older version cannot read what this command writes. Upgrade them first: x")
-        with self.assertRaises(NotOffered):
-            self.move(IMPORT, lambda words: refusal if words[2] == "IMPORT" else [])
 
 
 if __name__ == "__main__":

@@ -19,7 +19,6 @@ from compat.server import port_pick
 from tarn_cluster.connection.link import Access, Address, Link
 from tarn_cluster.model.node import own_row
 from tarn_cluster.model.slots import slot_of
-from tarn_cluster.subcommands.undo.undo_clocks import went_back
 from undo_test import ANSWER_SECONDS_MAX, DATA, IN_CLUSTER, TARN_SERVER, Node, Tools
 
 HOUR = 3600
@@ -184,19 +183,6 @@ class Clocks(ShiftedClocks):
         self.tool("undo", "--to", good, "--yes")
         self.assertEqual(self.data(), {b"key": b"good"})
 
-    def test_a_node_that_cannot_detect_clock_changes_is_named(self) -> None:
-        node = self.start()
-        node.ask("SET", "key", "good")
-        moment, warning = self.moment(), f"{node} does not record clock changes"
-        node.ask("FLUSHALL")
-        self.assertNotIn(warning, self.tool("diff", "--at", moment))
-        with mock.patch("tarn_cluster.subcommands.undo.undo_points.OFFSET", "absent"):    # Older versions lack this INFO field.
-            self.assertNotIn(warning, self.tool("diff", "--before", "FLUSHALL"))
-            self.assertIn(warning, self.tool("diff", "--at", moment, "--json"))
-            self.assertIn(warning, self.tool("backup", os.path.join(self.folder, "at"), "--at", moment))
-            self.assertIn(warning, self.tool("undo", "--to", moment, "--yes").partition("To take this undo back")[0])
-        self.assertEqual(node.data(), {b"key": b"good"})
-
     def test_a_former_primary_with_a_slow_clock(self) -> None:
         for node in (self.start(*IN_CLUSTER), self.start(*IN_CLUSTER)):
             self.shift(node, -HOUR)
@@ -214,13 +200,6 @@ class Clocks(ShiftedClocks):
         self.assertEqual(self.data(), {b"key": b"good"})
         time.sleep(0.3)
         self.tool("diff", "--at", f"@{time.time():.3f}")
-
-    def test_timestamps_that_make_a_time_ambiguous(self) -> None:
-        for text, expected in (("10 12|20 30", False), ("10|99 12 20", True), ("10|98 99 20", True), ("10 1 2|20", True),
-                               ("10 1 12|20 99 30", False), ("14|16 18 20 22 24 20", True), ("99 12|20", True),
-                               ("10 9|17 16", False), ("|", False)):
-            earlier, later = ([int(word) * 1000 for word in part.split()] for part in text.split("|"))
-            self.assertEqual(went_back(earlier, later, 15000), expected, text)
 
     def test_shards_whose_clocks_differ(self) -> None:
         self.create(2)

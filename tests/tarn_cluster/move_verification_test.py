@@ -129,6 +129,5 @@ class ValkeyLibraries(TestCase):
             source = mock.Mock(primaries=[node])
             source.link().ask.return_value = [[b"library_name", b"shop", b"library_code", b"server.call()"]]
             check_libraries(source, mock.Mock(nodes=capable))
-            for info in {"redis_version": "8.8.0"}, {"tarn_version": "0.3.0"}:
-                with self.assertRaisesRegex(NodeError, "'shop' uses server.call"):
-                    check_libraries(source, mock.Mock(nodes=[node, mock.Mock(info=info)]))
+            with self.assertRaisesRegex(NodeError, "'shop' uses server.call"):
+                check_libraries(source, mock.Mock(nodes=[node, mock.Mock(info={"redis_version": "8.8.0"})]))

@@ -188,14 +188,14 @@ class Effort(unittest.TestCase):
     def test_mixed_builds_are_mentioned_without_failing_the_check(self):
         pair = cluster(f"{A} 10.0.0.1:7000@17000 myself,master - 0 0 1 connected 0-16383\n"
                        f"{B} 10.0.0.2:7000@17000 slave {A} 0 0 1 connected\n")
-        new = pair.nodes[A].info = {"tarn_version": "0.3.0", "tarn_commit": "0123abcd"}
-        for other, named in ((new, ""), ({"tarn_version": "0.2.0"}, "Tarn 0.2.0 on 10.0.0.2:7000"),
-                             ({**new, "tarn_commit": "4567cdef"}, "Tarn 0.3.0 (commit 4567cdef) on 10.0.0.2:7000")):
+        new = pair.nodes[A].info = {"tarn_version": "0.6.0", "tarn_commit": "0123abcd"}
+        for other, named in ((new, ""), ({"tarn_version": "0.5.0"}, "Tarn 0.5.0 on 10.0.0.2:7000"),
+                             ({**new, "tarn_commit": "4567cdef"}, "Tarn 0.6.0 (commit 4567cdef) on 10.0.0.2:7000")):
             pair.nodes[B].info = other
             verbs, status = mock.Mock(), io.StringIO()
             self.assertEqual(StatusRun.check_cluster(verbs, pair), 0)
             show_status(Console(file=status, width=60), pair, [0] * 16384)
-            self.assertIn("Tarn 0.3.0 (commit 0123abcd)", status.getvalue())
+            self.assertIn("Tarn 0.6.0 (commit 0123abcd)", status.getvalue())
             report = as_json(pair, [])
             for text in (str(verbs.say.mock_calls), status.getvalue(), str(report["notes"])):
                 self.assertIn(named, text)

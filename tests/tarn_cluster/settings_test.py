@@ -16,7 +16,7 @@ from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, Server, port_pick
 from tarn_cluster.connection.link import Access, Address, Link
 from tarn_cluster.model.node import own_row
-from tarn_cluster.model.settings import VITAL_OPTIONS, read_node_settings
+from tarn_cluster.model.settings import VITAL_OPTIONS
 from tarn_cluster.planning.settings_overrides import NodeOverrides, Overrides
 from tarn_cluster.subcommands.common.atomic_move import AtomicMover
 
@@ -39,13 +39,6 @@ class FileNode(undo_test.Node):
 
 
 class Reading(unittest.TestCase):
-    def test_activedefrag_is_not_read_from_versions_that_ignore_it(self) -> None:
-        for version, options in (b"0.3.0", {}), (b"0.4.0", {"activedefrag": "no"}):
-            node, link = mock.Mock(), mock.Mock()
-            link.ask_each.return_value = [None, [b"activedefrag", b"no"], b"", b"tarn_version:%b\r\n" % version]
-            read_node_settings(node, link)
-            self.assertEqual(node.options, options)
-
     def test_an_option_that_an_earlier_version_does_not_share_is_also_set_on_each_node(self) -> None:
         overrides = Overrides(mock.Mock(nodes={}))
         overrides._reports = [  # pylint: disable=protected-access

@@ -349,8 +349,7 @@ class Undo(Tools):
         self.assertEqual(set(re.findall(r"key:\d+", listed)), {"key:11", "key:22"})
 
         with mock.patch("tarn_cluster.model.cluster.parse_info", lambda text: {**parse_info(text), "tarn_version": "0.4.0"}):
-            self.assertIn("accepts only one --match", self.tool("undo", *words, "--yes", status=69))
-            self.tool("diff", "--before", "FLUSHALL", "--match", "key:1", "--match", "key:1")
+            self.assertIn("runs a version of Tarn before 0.5.0", self.tool("undo", *words, "--yes", status=69))
         said = self.tool("undo", *words, "--yes")
         self.assertIn("that match key:1? or key:?0 or -x", said)
         self.assertEqual(self.data(), {**chosen, b"key:10": b"newer"})

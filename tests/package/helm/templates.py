@@ -162,17 +162,6 @@ class Templates(unittest.TestCase):
                        "backup.schedule=*/5 1-3 ? * MON-fri,resources.limits.memory=1.5Gi,jobResources.limits.memory=500M"):
             self.assertIn("CronJob/tarn-backup", self.render("--set", f"backup.enabled=true,{values}"))
 
-    def test_the_backup_script_supports_earlier_images(self) -> None:
-        def run(flags: str, location: str) -> subprocess.CompletedProcess[str]:
-            tool = self.work / "tarn-cluster"
-            tool.write_text(f'#!/bin/sh\nif [ "$2" = --help ]; then echo {flags}; else echo "$@"; fi\n')
-            tool.chmod(0o755)
-            return subprocess.run(["sh", f"{CHART}/files/backup.sh", location, "2", "26", "--tls"], capture_output=True,
-                                  text=True, check=False, cwd=self.work, env={"PATH": f"{self.work}:{os.defpath}"})
-        self.assertEqual(run("--alert-after", "s3://b").stdout, "backup s3://b --keep 2 --alert-after 26 --tls\n")
-        self.assertRegex(run("--at", "volume").stdout, r"^backup \S+Z --tls\n$")
-        self.assertEqual(run("--at", "s3://b").returncode, os.EX_USAGE)
-
     def test_a_hung_backup_ends_before_the_next_daily_one(self) -> None:
         job = self.render("--set", "backup.enabled=true")["CronJob/tarn-backup"]["spec"]["jobTemplate"]["spec"]
         self.assertLess(job["activeDeadlineSeconds"], 24 * 3600)
@@ -197,7 +186,6 @@ class Templates(unittest.TestCase):
                 ("enabled=true,backup.alertAfterHours=null", [f"{due}{{{ours}}}"], 26),
                 ("enabled=true", [f"{success}{{{ours}}}", f'{due}{{namespace="other"}}', f'{success}{{namespace="other"}}'], 26),
                 ("enabled=true", [f"{due}{{{ours}}}", f"{success}{{{ours}}}"], None),
-                ("enabled=true", [f'tarn_build_info{{{ours},version="0.3.0"}}'], None),
                 ("enabled=true,backup.alertAfterHours=0", [], None), ("enabled=false", [], None)):
             found = self.render("--set", f"metrics.prometheusRule.enabled=true,backup.{values}")
             rules = [rule for rule in found["PrometheusRule/tarn"]["spec"]["groups"][0]["rules"] if "Backup" in rule["alert"]]
@@ -219,8 +207,8 @@ class Templates(unittest.TestCase):
         self.assertNotIn("PersistentVolumeClaim/tarn-backup", found)
         job = found["CronJob/tarn-backup"]["spec"]["jobTemplate"]["spec"]
         container = job["template"]["spec"]["containers"][0]
-        self.assertEqual(container["args"], ["sh", "/config/backup.sh", "s3://bucket/a b/tarn", "all", "26",
-                                             "--node", "tarn-cluster:6379"])
+        self.assertEqual(container["args"], ["tarn-cluster", "backup", "s3://bucket/a b/tarn", "--keep", "all",
+                                             "--alert-after", "26", "--node", "tarn-cluster:6379"])
         self.assertEqual((job["activeDeadlineSeconds"], container["envFrom"], container["env"][-1]),
                          (7200, [{"secretRef": {"name": "keys"}}], {"name": "AWS_REGION"}))
         self.assertNotIn("persistentVolumeClaim", str(job))

@@ -35,20 +35,18 @@ def databases_text(databases: DatabaseSet) -> str:
 
 
 def threshold_of(databases: Optional[DatabaseSet]) -> Optional[int]:
-    """Returns N for the set {0, ..., N - 1} with N >= 1. Earlier versions support only such sets."""
+    """Returns N for the set {0, ..., N - 1} with N >= 1. Backups store such sets as this threshold."""
     return len(databases) if databases and max(databases) < len(databases) else None
 
 
 def from_threshold(threshold: int) -> Optional[DatabaseSet]:
-    """Returns the set that an earlier version describes by a threshold, or None for 0."""
+    """Returns the set that a threshold describes, or None for 0."""
     return parse_databases(f"0-{threshold - 1}") if threshold else None
 
 
 def sharded_in(info: Mapping[str, str]) -> Optional[DatabaseSet]:
     """Returns the sharded databases that INFO reports, or None if the server has no unsharded databases."""
-    if INFO_FIELD in info:
-        return parse_databases(info[INFO_FIELD])
-    return from_threshold(int(info.get("tarn_cluster_databases", 0)))
+    return parse_databases(info[INFO_FIELD]) if INFO_FIELD in info else None
 
 
 def is_sharded(sharded: Optional[DatabaseSet], database: int) -> bool:

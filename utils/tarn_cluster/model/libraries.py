@@ -48,15 +48,15 @@ def differences(wanted: Libraries, found: Libraries) -> List[str]:
 
 def has_server_object(info: Dict[str, str]) -> bool:
     """Whether the server with this INFO has the Lua object `server`."""
-    return "valkey_version" in info or "tarn_version" in info and not re.match(r"0\.[123]\.", info["tarn_version"])
+    return "valkey_version" in info or "tarn_version" in info
 
 
 def valkey_dependencies(libraries: Libraries) -> List[str]:
     """Describes each library that uses Valkey's Lua object `server`. A server without it may load the library,
     but its calls fail."""
     bare = {name: COMMENT_OR_STRING.sub(b" ", code) for name, code in sorted(libraries.items())}
-    return [f"the function library '{printable(name)}' uses {printable(found[0])}, which needs Valkey, or Tarn 0.4.0 or "
-            "later, on every node: replace 'server.' with 'redis.', and load it again"
+    return [f"the function library '{printable(name)}' uses {printable(found[0])}, which needs Valkey, or Tarn, "
+            "on every node: replace 'server.' with 'redis.', and load it again"
             for name, code in bare.items() if (found := VALKEY_API.search(code)) and not OWN_VARIABLE.search(code)]
 
 

@@ -25,7 +25,7 @@ def read_patterns(cluster: Cluster, node: Node) -> Union[Dict[str, Any], str]:
     if not isinstance(reply, Refusal):
         return named_fields(reply)
     if "unknown subcommand" in str(reply).lower():
-        return f"{node.address} runs {version_of(node)}, which does not support this report: it requires Tarn 0.4.0 or later"
+        return f"{node.address} runs {version_of(node)}, which does not support this report: it requires Tarn"
     return f"{node.address} refused MEMORY PATTERNS: {reply}"
 
 

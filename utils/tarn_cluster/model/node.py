@@ -187,6 +187,11 @@ class Node:  # pylint: disable=too-many-instance-attributes
         return "tarn_version" in self.info
 
     @property
+    def is_outdated(self) -> bool:
+        """It runs a version of Tarn before 0.5.0, which current nodes refuse."""
+        return self.info.get("tarn_version", "").startswith(("0.1.", "0.2.", "0.3.", "0.4."))
+
+    @property
     def is_loading(self) -> bool:
         """It runs, and will serve once it has loaded its data."""
         return self.info.get("loading") == "1"

@@ -109,23 +109,15 @@ def rule_text(rule: str) -> str:
 # ---- reading ----
 
 def override_text(value: Optional[bytes]) -> Optional[str]:
-    """Decodes a value of ACL or CONFIG OVERRIDES. Version 0.3.0 shows the prefix of user_origins.h, which is dropped."""
-    return None if value is None else re.sub(r"^(~\S+ resetkeys|reset) ", "", os.fsdecode(value))
+    """Decodes a value of ACL or CONFIG OVERRIDES."""
+    return None if value is None else os.fsdecode(value)
 
 
 def _read_user_overrides(link: Link) -> Dict[str, UserOverride]:
-    """Returns nothing if our user may not read the overrides. Version 0.3.0 has no VERBOSE."""
-    for words in (("VERBOSE",), ()):
-        rows = link.ask_each([("ACL", "OVERRIDES", *words)])[0]
-        if isinstance(rows, list):
-            return {os.fsdecode(row[0]): UserOverride(override_text(row[1]), override_text(row[2]),
-                                                      row[3].decode() if words else "unknown") for row in rows}
-    return {}
-
-
-def _lists_pending_edits(server: object) -> bool:
-    """Whether INFO server shows a version with CONFIG PENDING. Asking another one would add to its error counters."""
-    return isinstance(server, bytes) and bool(re.search(rb"^tarn_version:(?!0\.[1-4]\.)", server, re.MULTILINE))
+    """Returns nothing if our user may not read the overrides."""
+    rows = link.ask_each([("ACL", "OVERRIDES", "VERBOSE")])[0]
+    return {os.fsdecode(row[0]): UserOverride(override_text(row[1]), override_text(row[2]), row[3].decode())
+            for row in rows} if isinstance(rows, list) else {}
 
 
 def _take_users(node: Node, reply: object) -> None:
@@ -137,14 +129,13 @@ def _take_users(node: Node, reply: object) -> None:
 def read_node_settings(node: Node, link: Link) -> None:
     """Fills in the node's users and options, as far as our user may read them."""
     earlier = _read_user_overrides(link) if node.number("cluster_overrides_version") else {}
-    users, options, memory, server = link.ask_each([("ACL", "LIST"), ("CONFIG", "GET", "*"), ("INFO", "memory"),
-                                                    ("INFO", "server")])
+    users, options, memory = link.ask_each([("ACL", "LIST"), ("CONFIG", "GET", "*"), ("INFO", "memory")])
     # An override that has changed meanwhile cannot be compared with its user.
     node.user_overrides = dict(sorted(earlier.items() & _read_user_overrides(link).items())) if earlier else {}
     lost = link.ask_each([("ACL", "OVERRIDES", "LOST")])[0] if node.info.get("cluster_shared_config") else None
     if isinstance(lost, list):
         node.lost_users = {os.fsdecode(row[0]): override_text(row[1]) for row in lost}
-    pending = link.ask_each([("CONFIG", "PENDING")])[0] if _lists_pending_edits(server) else None
+    pending = link.ask_each([("CONFIG", "PENDING")])[0] if node.is_tarn else None
     if isinstance(pending, list):
         node.pending_edits = [PendingEdit(*map(os.fsdecode, row[:3])) for row in pending]
     elif "the disk does not respond" in str(pending):
@@ -156,9 +147,6 @@ def read_node_settings(node: Node, link: Link) -> None:
         percent = parse_info(memory.decode() if isinstance(memory, bytes) else "").get("tarn_maxmemory_percent", "0")
         if percent != "0":
             node.options["maxmemory"] = f"{percent}%"
-        # These versions ignore the option and report "no". Copying that would disable compaction on a newer node.
-        if isinstance(server, bytes) and re.search(rb"^tarn_version:0\.[123]\.", server, re.MULTILINE):
-            node.options.pop("activedefrag", None)
 
 
 def read_settings(cluster: Cluster, only_users: bool = False) -> Cluster:

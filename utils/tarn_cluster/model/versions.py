@@ -16,7 +16,7 @@ def version_of(node: Node) -> str:
 
 
 def _nodes_by_build(cluster: Cluster) -> Dict[str, List[Node]]:
-    """Groups the reachable nodes by version and commit. Versions before 0.3.0 report no commit."""
+    """Groups the reachable nodes by version and commit."""
     groups: Dict[str, List[Node]] = {}
     for node in cluster.nodes.values():
         if node.info:
@@ -27,6 +27,9 @@ def _nodes_by_build(cluster: Cluster) -> Dict[str, List[Node]]:
 
 def version_notes(cluster: Cluster) -> List[str]:
     """Returns a note if the nodes run different builds. This is normal during an upgrade, so it is not a finding."""
+    if outdated := [node.address for node in cluster.nodes.values() if node.is_outdated]:
+        return [f"Warning: these tools and current nodes do not support Tarn before 0.5.0, which runs on {named(outdated)}. "
+                "Upgrade all nodes to 0.5.0 first, or stop and upgrade all at once."]
     groups = _nodes_by_build(cluster)
     if len(groups) < 2:
         return []

@@ -21,7 +21,7 @@ MEMORY_PART_MAX = 0.9
 
 
 def check_disks(cluster: Cluster, nodes: Iterable[Node], is_emergency: bool = False) -> None:
-    """Lets the running nodes write a test file, and sets their `disk_error`. Earlier versions always pass. In an
+    """Lets the running nodes write a test file, and sets their `disk_error`. In an
     emergency, slow disks pass if no node has a better one."""
     def check(node: Node) -> None:
         with closing(cluster.link(node)) as link, suppress(NodeError):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import Dict, List, Set
 
-from ..connection.link import NodeError, Refusal, Word
+from ..connection.link import NodeError, Word
 from ..model.node import Node, count_text, owners_of, ranges_of, read_nodes
 from .copier import Copier
 from .server import REPLAY_OPTIONS, check_same_options, is_local
@@ -39,10 +39,6 @@ class FollowCopier(Copier):
         if not len(self.target.primaries) <= wanted <= len(self._pairs):
             raise NodeError(f"Redis has {count_text(wanted, 'shard')}, but Tarn has {len(self.target.cluster.shards)}. "
                             "Create the Tarn cluster with the same number of shards, and resize it after the migration")
-        for node in self.target.nodes:
-            known = self.target.link(node).ask_each([("COMMAND", "INFO", "cluster|follow")])[0]
-            if not isinstance(known, Refusal) and not known[0]:
-                raise NodeError(f"{node.address} runs a Tarn version that cannot import into a cluster: upgrade it")
         for node in self._followers:
             source = self._pairs[node.id]
             if is_local(source.address) and not is_local(node.address):

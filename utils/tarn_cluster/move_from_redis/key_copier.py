@@ -134,12 +134,8 @@ class KeyCopier(Copier):
                 time.sleep(POLL_SECONDS)
 
     def _has_transactions(self, node: Node) -> bool:
-        """Whether a transaction over shards is under way at a primary. Earlier versions list only prepared parts."""
-        has_pins = self.source.info(node, "forwarding").get("tarn_forward_has_pins")
-        if has_pins is not None:
-            return has_pins == "1"
-        rows = self.source.link(node).ask_each([("CLUSTER", "TRANSACTIONS")])[0]
-        return isinstance(rows, list) and any(b"prepared" in row for row in rows)
+        """Whether a transaction over shards is under way at a primary."""
+        return self.source.info(node, "forwarding").get("tarn_forward_has_pins") == "1"
 
     def confirm(self, tick: Tick) -> None:
         if any(self.source.each(self.source.primaries, self._has_transactions)):

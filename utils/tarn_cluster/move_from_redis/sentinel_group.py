@@ -11,7 +11,6 @@ from __future__ import annotations
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
 from typing import Dict, Optional, Set
 
 from ..connection.link import Address, Link, NodeError, ip_address
@@ -118,10 +117,6 @@ class SentinelGroup:
             if address is None:
                 raise NodeError(f"The Sentinels need a standalone port to direct clients to: restart {node.address} with "
                                 + STANDALONE[bool(shard.cluster.access.tls)])
-            with closing(Link(address, shard.cluster.access)) as link:
-                # Versions without this field announce their port to Redis, so a Sentinel could promote a partial copy.
-                if "tarn_node_address:" not in link.text("INFO", "server"):
-                    raise NodeError(f"{node.address} runs a Tarn version that cannot migrate from Sentinel: upgrade it")
             found[node.id] = self.usable(address)
         return found
 

@@ -28,7 +28,7 @@ def _read_servers(address: Address, access: Access) -> Tuple[List[Node], List[st
     primary = _read_server(address, access, "")
     nodes, waiting, problems = {primary.id: primary}, [primary], []
     while waiting:
-        # Backup clients and CLUSTER FOLLOW announce port 0. Older Tarn nodes announce their own port.
+        # Backup clients and CLUSTER FOLLOW announce port 0.
         for row in (row for row in waiting.pop().lines("slave") if row["port"] != "0"):
             try:
                 replica = _read_server(Address(row["ip"], int(row["port"])), access, primary.id)

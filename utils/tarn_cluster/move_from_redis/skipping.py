@@ -33,7 +33,7 @@ class Skipping:
             return
         for node in target.nodes:
             if not target.server(node).option(OPTION):
-                raise NodeError(f"--skip-unsupported requires Tarn 0.5.0 or later and the command CONFIG on {node.address}")
+                raise NodeError(f"--skip-unsupported requires Tarn and the command CONFIG on {node.address}")
         self._target = target
         for node in source.primaries:
             found = find_unsupported(source.link(node), target.link(first))
@@ -62,7 +62,7 @@ class Skipping:
 
     def disable(self) -> None:
         """Resets the option on the target. Call this before CONFIG REWRITE, which would add the option to the
-        configuration file for good. Tarn 0.4.0 refuses such a file."""
+        configuration file for good."""
         while self._changed:
             with suppress(NodeError):
                 self._changed.pop().link.ask("CONFIG", "SET", OPTION, "no")

@@ -1,5 +1,5 @@
 """What each shard can survive, and which replicas should move. Tarn answers both with CLUSTER PLACEMENT. The rules of
-layout.py serve Redis, Tarn before 0.4.0, and users who may not run that command."""
+layout.py serve Redis, and users who may not run that command."""
 
 from __future__ import annotations
 

@@ -49,9 +49,6 @@ def _read_node(cluster: Cluster, node: Node) -> Optional[NodeOverrides]:
                 [("ACL", "OVERRIDES"), ("CONFIG", "OVERRIDES"), ("CONFIG", "OVERRIDES", "ALL")]))
     except NodeError:
         return None
-    if node.info.get("tarn_version", "").startswith(("0.3.", "0.4.")):
-        # These versions also list the overrides that they ignore.
-        shared = {name: row for name, row in shared.items() if not name.startswith(("activedefrag", "bf-", "bf."))}
     return NodeOverrides(node, info, {USER: users, OPTION: options}, frozenset(shared))
 
 

@@ -6,7 +6,7 @@ from typing import List, Sequence, Tuple
 
 from ..connection.link import NodeError
 from ..model.cluster import Cluster
-from ..model.node import DEFAULT_SITE, Node, count_text, named
+from ..model.node import DEFAULT_SITE, Node, count_text
 from ..model.sites import standby_shards
 from ..model.slots import Move
 from .layout import neediest_shard
@@ -19,9 +19,6 @@ def joins_standby(cluster: Cluster, node: Node) -> bool:
         if standby or node.site == DEFAULT_SITE:
             raise NodeError(f"{node.address} is in site {node.site}, which this cluster does not have. Restart it with "
                             f"cluster-site {' or '.join(filter(None, (home, standby)))}")
-        if old := [other.address for other in cluster.nodes.values() if other.info and "tarn_site" not in other.info]:
-            raise NodeError(f"{node.address} has cluster-site {node.site}, but these nodes do not support sites: "
-                            f"{named(old)}. Upgrade them first")
     return node.site != home
 
 

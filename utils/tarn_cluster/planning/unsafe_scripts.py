@@ -13,7 +13,7 @@ from ..model.slots import ANCHOR, Move
 from ..model.times import moment_text
 from .capacity_plans import merge_steps
 
-AT_RISK = "tarn_cluster_unsafe_scripts"     # INFO fields; earlier versions and other servers lack them
+AT_RISK = "tarn_cluster_unsafe_scripts"     # INFO fields; other servers lack them
 FAILING = "tarn_cluster_failing_scripts"
 FAILING_MS = 3_600_000                      # the period that FAILING covers
 SHOWN_MAX = 10

@@ -62,8 +62,8 @@ storageClassName: {{ eq . "-" | ternary "" . | quote }}
 {{- end }}
 {{- end }}
 
-{{/* The pod template of a Job. Takes a dict: root, name and args, and optionally env, envSecret, resources, claim,
-     needsScripts and isHook. needsScripts mounts the chart's ConfigMap at /config.
+{{/* The pod template of a Job. Takes a dict: root, name and args, and optionally env, envSecret, resources, claim
+     and isHook.
      A hook runs before the release's Secrets are created, so it must be able to start without them. */}}
 {{- define "tarn.jobPod" -}}
 {{- $values := .root.Values }}
@@ -103,9 +103,6 @@ spec:
         {{- if $values.tls.enabled }}
         - {name: tls, mountPath: /tls, readOnly: true}
         {{- end }}
-        {{- if .needsScripts }}
-        - {name: config, mountPath: /config, readOnly: true}
-        {{- end }}
         {{- if .claim }}
         - {name: backup, mountPath: /backup}
         {{- end }}
@@ -123,9 +120,6 @@ spec:
       secret:
         {{- include "tarn.tlsVolumeSource" .root | nindent 8 }}
         optional: {{ .isHook | default false }}
-    {{- end }}
-    {{- if .needsScripts }}
-    - {name: config, configMap: {name: {{ include "tarn.fullname" .root | quote }}}}
     {{- end }}
     {{- if .claim }}
     - {name: backup, persistentVolumeClaim: {claimName: {{ quote .claim }}}}

@@ -5,9 +5,9 @@
 {{- if $backup.url }}{{ $claim = "" }}{{ end }}
 {{- $service := include "tarn.isCluster" . | empty | ternary "headless" "cluster" }}
 {{- $location := printf "%s/%s" (tpl ($backup.url | default "/backup") . | trimSuffix "/") $name }}
-{{- $flags := printf "%v %v --node %s-%s:6379%s" (int $backup.keep | default "all") (dig "alertAfterHours" 26 $backup) $name $service (include "tarn.tlsFlags" .) }}
-{{- $args := concat (list "sh" "/config/backup.sh" $location) (splitList " " $flags) $backup.extraFlags }}
-{{- $pod := dict "root" . "name" "backup" "args" $args "needsScripts" true "claim" $claim "resources" $backup.resources }}
+{{- $flags := printf "--keep %v --alert-after %v --node %s-%s:6379%s" (int $backup.keep | default "all") (dig "alertAfterHours" 26 $backup) $name $service (include "tarn.tlsFlags" .) }}
+{{- $args := concat (list "tarn-cluster" "backup" $location) (splitList " " $flags) $backup.extraFlags }}
+{{- $pod := dict "root" . "name" "backup" "args" $args "claim" $claim "resources" $backup.resources }}
 {{- with $backup.extraEnvVars }}{{ $_ := set $pod "env" (toYaml .) }}{{ end }}
 {{- with $backup.existingSecret }}{{ $_ := set $pod "envSecret" (tpl . $) }}{{ end }}
 {{- /* Earlier versions of Kubernetes have neither timeZone nor podFailurePolicy. */}}

@@ -41,8 +41,8 @@ spec:
 {{- range $rules }}
   {{- if and (eq .alert "TarnBackupMissing") $backupSeconds }}
     {{- /* The values show that backups are expected, so no target label is needed. The alert belongs to the release,
-           so that replacing pods does not restart its timer. Images before 0.4.0 have no backup metrics. */}}
-    {{- $_ := set . "expr" `absent(tarn_backup_due_timestamp_seconds and tarn_backup_last_success_timestamp_seconds) unless on () tarn_build_info{version=~"0[.][0-3][.].*"}` }}
+           so that replacing pods does not restart its timer. */}}
+    {{- $_ := set . "expr" `absent(tarn_backup_due_timestamp_seconds and tarn_backup_last_success_timestamp_seconds)` }}
     {{- $_ := set . "for" (printf "%ds" $backupSeconds) }}
     {{- $_ := merge .labels (dict "namespace" $.Release.Namespace "service" (print (include "tarn.fullname" $) "-headless")) }}
     {{- $_ := set .annotations "description" (replace "On {{ $labels.instance }}" (printf "In CronJob %s-backup" (include "tarn.fullname" $)) .annotations.description) }}

@@ -9,7 +9,7 @@ from ...model.cluster import Cluster
 from ...model.effort import size_text
 from ...model.node import Node, named
 from ...model.slots import Move
-from .trouble import Finding, Trouble, either
+from .trouble import Finding, Trouble
 
 OPTION = "value-compression"
 ENABLED = "tarn_compression_enabled"
@@ -28,7 +28,7 @@ def target_warnings(source: str, saved_bytes: int, targets: Iterable[Node]) -> L
     if not saved_bytes or not lacking:
         return []
     return [f"Warning: {OPTION} saves {size_text(saved_bytes)} on {source}, but is off or unsupported on {named(lacking)}. "
-            "Enable it there first (Tarn 0.4.0 or later), or make sure that the uncompressed data fits in memory."]
+            "Enable it there first, or make sure that the uncompressed data fits in memory."]
 
 
 def copy_warnings(source: Node, *targets: Node) -> List[str]:
@@ -70,5 +70,4 @@ def of_compression(cluster: Cluster) -> Iterator[Finding]:
         if not fits:
             yield Finding(Trouble.COMPRESSION_MISSING,
                           f"{node.address} has no {OPTION}, and too little memory for its primary's data",
-                          cluster.suggest("config", "set", OPTION, "yes") if ENABLED in node.info else
-                          either(f"upgrade it to Tarn 0.4.0 or later, and set {OPTION} yes", "or raise its maxmemory"))
+                          cluster.suggest("config", "set", OPTION, "yes") if ENABLED in node.info else "raise its maxmemory")

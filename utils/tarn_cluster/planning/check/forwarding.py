@@ -142,7 +142,7 @@ def troubles(cluster: Cluster) -> Iterator[Finding]:
             refused.setdefault(f"{peer.to}: {peer.trouble}", []).append(peer.front)
     for reason, fronts in refused.items():
         yield Finding(Trouble.FORWARDING_REFUSED, f"{named(fronts)} cannot forward requests to {reason}",
-                      "upgrade that node" if "earlier version" in reason else
+                      "upgrade that node" if "too old" in reason else
                       "give all nodes the same secret; the next request then reconnects: "
                       + cluster.suggest("config", "set", "cluster-secret", "-"))
     for node in nodes:

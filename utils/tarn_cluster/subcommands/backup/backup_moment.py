@@ -124,5 +124,3 @@ def present_backup(jobs: UndoJobs, shards: Shards, folder: str, preferred: Seque
 def _check_can_export(node: Node) -> None:
     if why_unfit(node) or not has_past(node):
         raise NodeError(why_unfit(node) or no_past_text(node))
-    if OFFSET not in node.info:
-        raise NodeError(f"{node.address} runs an older Tarn that does not report WAL offsets")

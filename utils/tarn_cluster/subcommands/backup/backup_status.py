@@ -49,14 +49,13 @@ class BackupStatus:
         return int(time.time() + leads[len(leads) // 2])
 
     def _send(self, *words: Word) -> List[str]:
-        """Sends REPLCONF, which the login of a backup may run. Earlier versions lack the options and the metrics."""
+        """Sends REPLCONF, which the login of a backup may run."""
         def send(node: Node) -> str:
             try:
                 with closing(self._cluster.link(node)) as link:
                     link.ask("REPLCONF", *words)
             except NodeError as error:
-                if "Unrecognized REPLCONF option" not in str(error):
-                    return f"Warning: the backup is missing from a node's metrics: {error}"
+                return f"Warning: the backup is missing from a node's metrics: {error}"
             return ""
         with ThreadPoolExecutor(READERS) as senders:
             return list(filter(None, senders.map(send, self._nodes)))

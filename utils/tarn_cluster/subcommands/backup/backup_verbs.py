@@ -56,7 +56,7 @@ class PastBackupRun(UndoRun):
                                 if self.shards.is_single else self.shards.cluster)
         goal = self._read_goal(self.shards.owners(frozenset(range(SLOTS))))
         job = MomentBackup(self.jobs, self.shards, goal, session.location)
-        self._warnings += self._check_clocks(goal, (node for source in job.sources for node in source.nodes))
+        self._check_clocks(goal, (node for source in job.sources for node in source.nodes))
         self.say(*job.source_lines(), *map(self._names, self._warnings))
         seconds = session.run(job)
         self.say(*map(self._names, job.notes), *job.result_lines(seconds))

@@ -94,7 +94,7 @@ def fetch(address: Address, access: Access, file: IO[bytes], count: Callable[[in
         if stop and stop.is_set():
             raise Stopped("interrupted") from None
         hint = "" if "NOMASTERLINK" not in str(error) else (
-            ". --allow-stale needs a complete copy on Tarn 0.4.0 or later" if allows_stale else
+            ". --allow-stale needs a complete copy on Tarn" if allows_stale else
             ". To back up a replica whose primary is down, add --allow-stale")
         raise NodeError(f"cannot fetch an RDB file from {address}: {error}{hint}") from None
 

@@ -36,14 +36,9 @@ SHOWN_RANGES_CHARACTERS = 60
 # Refusals that pass: the node is busy with other jobs, or a failover is under way.
 PASSING = ("another ASM task", "migrations are running", "not allowed on replica", "only be used on primary",
            "has failed", "Unknown node", "CLUSTERDOWN", "TRYAGAIN")
-OLDER_NODES = "Nodes of an older version"
 # Failures that a key-by-key migration would meet too, but only after it has filled the target.
 LACK_OF_MEMORY = re.compile(r"memory|\bOOM\b")
 LACK_OF_DISK = re.compile(r"disk|[Nn]o space|quota|cannot (write|save)")
-
-
-class NotOffered(NodeError):
-    """The cluster cannot move slots atomically, and nothing has moved."""
 
 
 class JobError(NodeError):
@@ -125,8 +120,6 @@ class AtomicMover:
         finally:
             for link in self._links.values():
                 link.close()
-        if isinstance(self._failure, NotOffered) and not self.done.slots:
-            raise self._failure
         if self._failure:
             total = sum(len(task.move.slots) for task in self._tasks)
             raise NodeError(f"{self._failure}\n{self.done.slots:,} of {total:,} slots have moved. "
@@ -174,7 +167,7 @@ class AtomicMover:
                 task.next_look = time.monotonic() + RETRY_SECONDS
                 self._follow_failovers()
                 return True
-            self._failure = self._failure or (NotOffered(str(error)) if OLDER_NODES in str(error) else error)
+            self._failure = self._failure or error
             self.stop.set()
             return False
 

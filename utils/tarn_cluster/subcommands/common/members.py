@@ -10,7 +10,7 @@ from typing import Callable, Container, Dict, Iterable, List, Optional, Sequence
 from ...connection.link import Access, Address, Link, LoadingError, NodeError, Refusal, ip_address, require_tcp
 from ...connection.suggestion import suggest
 from ...model.cluster import VOTERS_LEAST, Cluster, read_cluster
-from ...model.database_set import INFO_FIELD, DatabaseSet, databases_text, sharded_in, threshold_of
+from ...model.database_set import DatabaseSet, databases_text, sharded_in, threshold_of
 from ...model.jobs import find_dialect
 from ...model.node import (Node, Place, count_text, database_keys, online_ids, own_row, owners_of, parse_info, read_nodes,
                            read_sites)
@@ -111,13 +111,8 @@ def read_sharded(link: Link) -> Optional[DatabaseSet]:
 
 
 def set_sharded(link: Link, wanted: DatabaseSet) -> None:
-    """Sets the sharded databases of the node's cluster. An earlier version accepts only a threshold."""
-    if INFO_FIELD in parse_info(link.text("INFO", "cluster")):
-        words = ("CLUSTER", "SET-SHARDED-DATABASES", databases_text(wanted))
-    elif threshold := threshold_of(wanted):
-        words = ("CLUSTER", "SET-DATABASES", str(threshold))
-    else:
-        raise NodeError(f"{link.address} runs a version that can shard only the databases 0 to N: upgrade it first")
+    """Sets the sharded databases of the node's cluster."""
+    words = ("CLUSTER", "SET-SHARDED-DATABASES", databases_text(wanted))
 
     def is_accepted() -> bool:
         answer = link.ask_each([words])[0]

@@ -16,7 +16,7 @@ from ...model.slots import ANCHOR
 from ..common.heal import count_keys
 
 BUS_PORT_DISTANCE = 10000
-# These order topologies. CLUSTER OVERRIDE keeps the epoch but restarts the index, which older versions do not report.
+# These order topologies. CLUSTER OVERRIDE keeps the epoch but restarts the index.
 VERSION_FIELDS = ("cluster_current_epoch", "tarn_cluster_topology_index", "cluster_overrides_version")
 OPTIONS = ("cluster-peers", "cluster-port", "cluster-announce-bus-port", "write-quorum", "min-replicas-to-write")
 

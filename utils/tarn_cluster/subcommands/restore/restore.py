@@ -60,8 +60,8 @@ class Restore:
         self._lock = threading.RLock()
 
     def check(self, probes_target: bool) -> None:
-        """Raises NodeError if a value cannot be decoded, here or by the target. Writes no key. A dry run must not
-        probe the target, because a cluster that has accepted a new format no longer admits older nodes."""
+        """Raises NodeError if a value cannot be decoded, here or by the target. Writes no key. A dry run does not
+        probe the target."""
         raise NotImplementedError
 
     def run(self) -> None:

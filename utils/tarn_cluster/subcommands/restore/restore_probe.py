@@ -18,7 +18,7 @@ from .rdb_batches import Sample
 from .restore import PATIENCE_SECONDS
 
 # Other errors, such as NOPERM, OOM or MOVED, say nothing about the value.
-FORMAT_ERRORS = ("Bad data format", "DUMP payload", "Nodes of an older version")
+FORMAT_ERRORS = ("Bad data format", "DUMP payload")
 
 
 class Probe:
@@ -51,8 +51,7 @@ class Probe:
             for sample, reply in zip(samples, replies):
                 if isinstance(reply, Refusal) and str(reply).startswith(FORMAT_ERRORS):
                     name = printable(sample.key)
-                    hint = "" if "older version" in str(reply) else (
-                        ". The target may lack this data type or encoding: Redis 7 needs a module for JSON, for example")
+                    hint = ". The target may lack this data type or encoding: Redis 7 needs a module for JSON, for example"
                     raise NodeError(f"{link.address} cannot decode the key {name} in {path}: "
                                     + str(reply).replace(key, name) + hint)
 

@@ -25,7 +25,7 @@ from ...planning.check.forwarding import NO_PORTS, port_lines
 from ...planning.layout import shards_of, with_standby
 from ...planning.reassignment import shard_for
 from ..common import heal
-from ..common.atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
+from ..common.atomic_move import AtomicMover, running_moves, why_not_atomic
 from ..common.joiner import Joiner
 from ..common.members import (choose_sharded, create, forget, is_begun, new_nodes, read_after_election, refuse_stray_keys,
                               replicate, set_sharded, settle, slots_of, wait_for_copies, wait_for_standby)
@@ -419,9 +419,6 @@ class TopologyRun(Run):
         copies = [copy.id for copy in cluster.nodes.values() if copy.primary_id == node.id]
         if copies:
             self.say("The node's replicas are reassigned to the shards that need them most.")
-        if node.slots and node.number("tarn_undo_reach_seconds") > 0 and FORMER_COUNT not in node.info:
-            self.say("The point-in-time recovery history of these slots is lost when the node leaves its shard. "
-                     "If you need it, run tarn-cluster undo first.")
         moves = plan.drain(sharding_choice.targets(cluster, holders, node.id), node.id, cluster.keys)
         if not moves and not self._begun and not copies:
             self.say("No slots need to be migrated.")
@@ -532,12 +529,7 @@ class TopologyRun(Run):
         """Finishes the moves that were begun, each in its own way, and then makes these."""
         code = self._carry_out_part(cluster, self._running, True) \
             or self._carry_out_part(cluster, self._half_moved, False)
-        try:
-            return code or self._carry_out_part(cluster, moves, not self._why_not_atomic(cluster))
-        except NotOffered as error:
-            # A node that does not answer us is of an older version.
-            self.say(f"{error}\nThe slots move key by key instead.")
-            return self._carry_out_part(cluster, moves, False)
+        return code or self._carry_out_part(cluster, moves, not self._why_not_atomic(cluster))
 
     def _carry_out_part(self, cluster: Cluster, moves: Sequence[Move], is_atomic: bool) -> int:
         """Moves slots, shows how far that is, and tells the outcome."""

@@ -112,9 +112,8 @@ class KeyHistory:
 
     def _read_log(self, node: Node, until_ms: Optional[int]) -> Found:
         limit: List[Word] = [] if until_ms is None else ["TO", until_ms]
-        status = self._jobs.finish_newer(node.address, "list the changes of keys", "HISTORY", *self._words, *limit,
-                                         *log_words(node)).status
-        notes = {note.position: note for note in (*(parts_of(status) or ()), *notes_of(status))}
+        status = self._jobs.finish(node.address, "HISTORY", *self._words, *limit, *log_words(node)).status
+        notes = {note.position: note for note in (*parts_of(status), *notes_of(status))}
         changes = [Change(time_ms, position, database, key, printable(event), printable(text), effects, node.address,
                           notes.get(position))
                    for time_ms, position, database, key, event, text, effects, *_ in status["key_changes"]]

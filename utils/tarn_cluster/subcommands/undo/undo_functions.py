@@ -103,8 +103,7 @@ class Functions:
         return [first[owner.id] for owner in owners]
 
     def _read(self, step: Step) -> Libraries:
-        job = self._jobs.finish_newer(step.source.address, "restore function "
-                                                           "libraries", "FIND", *step.moment.words, "FUNCTIONS")
+        job = self._jobs.finish(step.source.address, "FIND", *step.moment.words, "FUNCTIONS")
         return {row[0]: row[1] for row in job.status["libraries"]}
 
     def _after_command(self, goal: Goal, step: Step, past: Past) -> Libraries:

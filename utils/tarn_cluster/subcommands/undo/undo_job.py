@@ -51,7 +51,7 @@ class UndoJob:
 
     @property
     def offset(self) -> str:
-        """The WAL offset of the job's recovery point; empty for an older version."""
+        """The WAL offset of the job's recovery point."""
         return str(self.status.get("offset", b"").decode())
 
     def slots(self, name: str) -> Set[int]:
@@ -140,15 +140,6 @@ class UndoJobs:
         with self.begin(address, *words) as job:
             job.wait()
         return job
-
-    def finish_newer(self, address: Address, purpose: str, *words: Word) -> UndoJob:
-        """The same with words that earlier versions do not know."""
-        try:
-            return self.finish(address, *words)
-        except RefusedError as refusal:
-            if "syntax error" in str(refusal):
-                raise FinalError(f"{address} runs an older Tarn that cannot {purpose}: upgrade it first") from None
-            raise
 
     def each(self, work: Callable[[Item], Result], items: Sequence[Item]) -> List[Union[Result, NodeError]]:
         """Does the work for all items at once, and answers each result or failure. Ctrl-C cancels the jobs."""

@@ -11,7 +11,7 @@ from ...connection.link import NodeError, Word
 from ...model.node import Node
 from ...model.slots import ANCHOR
 from .undo_job import UndoJobs
-from .undo_logs import OFFSET, FormerLog, former_logs
+from .undo_logs import FormerLog, former_logs
 from .undo_notes import Goal
 from .undo_plan import Step
 from .undo_points import present
@@ -95,11 +95,10 @@ class Marks:
         for since_ms, slots in slots_since.items():
             self.unknown |= uncovered(covers, slots, since_ms)
 
-    def words(self, owner: Node, slots: Sequence[int]) -> List[Word]:
+    def words(self, slots: Sequence[int]) -> List[Word]:
         """The marks in a command about these slots. The anchor has whole databases, with names of any slot."""
         wanted = self._records if ANCHOR in slots else slots
-        until = self._complete.word if OFFSET in owner.info else self._complete.time_ms
-        return ["UNTIL", until, "MARKS", b"".join(b"".join(self._records.get(slot, ())) for slot in wanted)]
+        return ["UNTIL", self._complete.word, "MARKS", b"".join(b"".join(self._records.get(slot, ())) for slot in wanted)]
 
     def _add(self, records: bytes) -> None:
         offset = 0

@@ -11,7 +11,7 @@ from ...model.node import Node, count_text, printable
 from ...model.search_indexes import Definition
 from ...model.times import Point, moment_text
 from .undo_job import UndoJobs
-from .undo_logs import EARLIEST, OFFSET, FormerLog, log_words
+from .undo_logs import EARLIEST, FormerLog, log_words
 
 CLOSE_MS = 10000                # notes of two shards that are at most so far apart are of one command
 FLUSHES = ("FLUSHALL", "FLUSHDB")
@@ -39,7 +39,7 @@ class Note(NamedTuple):
     name: str
     user: str
     keys: int
-    transaction: Optional[str] = None   # the ID of a cross-shard transaction, or ""; None if the node is too old to tell
+    transaction: str = ""               # the ID of a cross-shard transaction
     total_keys: int = 0                 # that this transaction changed on all shards
 
     @property
@@ -82,7 +82,7 @@ class History(NamedTuple):
     notes: List[Note]
     notes_dropped: int
     minutes: List[Minute]
-    parts: Optional[List[Note]] = None      # of cross-shard transactions; None if the node is too old to list them
+    parts: Sequence[Note] = ()      # of cross-shard transactions
 
 
 def _note_of(row: Sequence[Any]) -> Note:
@@ -91,16 +91,16 @@ def _note_of(row: Sequence[Any]) -> Note:
     return Note(*fields)
 
 
-def parts_of(status: Dict[str, Any]) -> Optional[List[Note]]:
-    """The parts of cross-shard transactions in the status of a job, or None if the node is too old to list them."""
-    return [_note_of(row[:NOTE_FIELDS + 1]) for row in status["parts"]] if "parts" in status else None
+def parts_of(status: Dict[str, Any]) -> List[Note]:
+    """The parts of cross-shard transactions in the status of a job."""
+    return [_note_of(row[:NOTE_FIELDS + 1]) for row in status["parts"]]
 
 
 def notes_of(status: Dict[str, Any]) -> List[Note]:
     """The notes in the status of a job."""
     notes, parts = [_note_of(row[:NOTE_FIELDS]) for row in status["notes"]], parts_of(status)
-    ids = {part.position: part.transaction for part in parts or ()}
-    return notes if parts is None else [note._replace(transaction=ids.get(note.position, "")) for note in notes]
+    ids = {part.position: part.transaction for part in parts}
+    return [note._replace(transaction=ids.get(note.position, "")) for note in notes]
 
 
 def read_history(jobs: UndoJobs, node: Node, since_ms: int, *wanted: str) -> History:
@@ -126,10 +126,10 @@ def read_shard_history(jobs: UndoJobs, logs: Sequence[Node], since_ms: int, *wan
     notes = [note for note in older.notes if note.time_ms <= begin_ms] + history.notes
     minutes = history.minutes + [minute for minute in older.minutes if minute.time_ms <= begin_ms]
     minutes.sort(key=lambda minute: (minute.time_ms, sum(minute[1:])))     # the fuller count of a minute wins
-    parts = [part for part in older.parts or () if part.time_ms <= begin_ms] + (history.parts or [])
+    parts = [part for part in older.parts if part.time_ms <= begin_ms] + list(history.parts)
     return History(list(dict.fromkeys(notes)), max(history.notes_dropped, older.notes_dropped),
                    list({minute.time_ms: minute for minute in minutes}.values()),
-                   None if history.parts is None else list(dict.fromkeys(parts)))
+                   list(dict.fromkeys(parts)))
 
 
 def join_parts(jobs: UndoJobs, shards: Sequence[Sequence[Node]], histories: Sequence[Union[History, NodeError]],
@@ -137,7 +137,7 @@ def join_parts(jobs: UndoJobs, shards: Sequence[Sequence[Node]], histories: Sequ
     """Adds each shard's part of the large cross-shard transactions to its notes. A small part leaves no note, so its
     shard is asked again, by the transaction's ID. While a shard's parts are unknown, every transaction that may be
     large is listed."""
-    ids = {part.transaction for history in histories if isinstance(history, History) for part in history.parts or ()}
+    ids = {part.transaction for history in histories if isinstance(history, History) for part in history.parts}
     if not ids:
         return list(histories)
 
@@ -145,24 +145,24 @@ def join_parts(jobs: UndoJobs, shards: Sequence[Sequence[Node]], histories: Sequ
         history, logs = histories[index], shards[index]
         if not isinstance(history, History):
             raise history
-        missing = () if history.parts is None else ids - {part.transaction for part in history.parts}
+        missing = ids - {part.transaction for part in history.parts}
         if not missing:
             return history
         again = read_shard_history(jobs, logs, max(since_ms, logs[-1].number(EARLIEST)), *map(str, missing))
-        return history._replace(parts=[*(history.parts or ()),
-                                       *(part for part in again.parts or () if part.transaction in missing)])
+        return history._replace(parts=[*history.parts,
+                                       *(part for part in again.parts if part.transaction in missing)])
     results = jobs.each(complete, range(len(shards)))
-    known = [history for history in results if isinstance(history, History) and history.parts is not None]
+    known = [history for history in results if isinstance(history, History)]
     large = _large_transactions(known, has_all_shards and len(known) == len(results))
     return [_with_parts(history, large) if isinstance(history, History) else history for history in results]
 
 
-def _large_transactions(histories: Sequence[History], is_complete: bool) -> Dict[Optional[str], Note]:
+def _large_transactions(histories: Sequence[History], is_complete: bool) -> Dict[str, Note]:
     """One note for each transaction that belongs in the history, with its total number of keys."""
-    totals: Dict[Optional[str], int] = {}
+    totals: Dict[str, int] = {}
     samples = {}
     for history in histories:
-        parts = sorted(history.parts or (), key=lambda part: part.keys)
+        parts = sorted(history.parts, key=lambda part: part.keys)
         for name, part in {part.transaction: part for part in parts}.items():   # the largest note covers the others
             totals[name] = totals.get(name, 0) + part.keys
             if part.command:
@@ -172,10 +172,10 @@ def _large_transactions(histories: Sequence[History], is_complete: bool) -> Dict
             if totals[name] > LARGE_KEYS_MIN or name in noted or not is_complete}
 
 
-def _with_parts(history: History, large: Dict[Optional[str], Note]) -> History:
+def _with_parts(history: History, large: Dict[str, Note]) -> History:
     """Lists the parts of these transactions as notes. A part without texts takes them from another shard."""
     notes = [note for note in history.notes if note.transaction not in large]
-    for part in dict.fromkeys(history.parts or ()):
+    for part in dict.fromkeys(history.parts):
         sample = large.get(part.transaction)
         if sample and part.command:
             notes.append(part._replace(total_keys=sample.total_keys))
@@ -193,18 +193,14 @@ class Moment(NamedTuple):
     time_ms: int
     note: Optional[Note] = None
     log: Tuple[Word, ...] = ()      # the words that name a former log
-    offsets: Optional[str] = None   # as in Point; None if the node is too old for them
+    offsets: str = ""               # as in Point
 
     @property
     def words(self) -> Tuple[Word, ...]:
         """The moment in a command."""
         if self.note:
             return ("AT", self.note.time_ms, "POSITION", self.note.position, *self.log)
-        return ("AT", Point(self.time_ms, self.offsets or "").word, *self.log)
-
-    def word_of(self, point: Point) -> Word:
-        """Another point in a form that the same node accepts."""
-        return point.time_ms if self.offsets is None else point.word
+        return ("AT", Point(self.time_ms, self.offsets).word, *self.log)
 
 
 class Goal:
@@ -243,14 +239,13 @@ class Goal:
 
     def moment_at(self, node: Node) -> Moment:
         """The moment that a node goes back to."""
-        offsets = self.found_offsets.get(node.id, self.offsets) if OFFSET in node.info else None
-        return Moment(self.time_ms, None, log_words(node), offsets)
+        return Moment(self.time_ms, None, log_words(node), self.found_offsets.get(node.id, self.offsets))
 
     def until_words(self, moment: Moment) -> Tuple[Word, ...]:
         """The end of the damage in a command. A shard that has not run the command has no damage."""
         if moment.note and not self.until_offsets and (self.until_ms is None or self.until_ms < moment.note.time_ms):
             return ()
-        return "UNTIL", moment.word_of(Point(self.until_ms or self.time_ms, self.until_offsets))
+        return "UNTIL", Point(self.until_ms or self.time_ms, self.until_offsets).word
 
     def may_cut_transactions(self) -> bool:
         """Whether a shard may have the writes of a transaction that is still open on another shard."""
@@ -303,19 +298,14 @@ class GoalBefore(Goal):
         self._remark_on_others(found)
         if self.command.partition(" ")[0] not in ALWAYS_NOTED:
             self.remarks.append(f"Only bulk changes are listed by command, so this ignores any later, smaller {self.command}.")
-        older = [str(logs[0].address) for logs, history in zip(shards, histories) if history.parts is None]
-        if not older:
-            self.transaction = self._latest.transaction or ""
-        elif self._latest.transaction and self.command not in FLUSHES:
-            self.remarks.append(f"Warning: the older version on {', '.join(older)} cannot identify its part of this "
-                                f"cross-shard {self.command}. Check the result, or use --to with an earlier time.")
+        self.transaction = self._latest.transaction
 
     def moment_at(self, node: Node) -> Moment:
         """A successor, or a former owner of slots, is asked for its note when it is first needed."""
         if node.id not in self._own:
             since_ms, name = _begin_ms(self._latest), self._latest.transaction
             history = read_history(self._jobs, node, since_ms)
-            if name and history.parts is not None:
+            if name:
                 history = _with_parts(read_history(self._jobs, node, since_ms - EARLIER_MS, name), {name: self._latest})
             self._notes[node.id] = history.notes
             self._own[node.id] = self._choose(node, self._candidates(node, history))
@@ -377,15 +367,11 @@ def own_note(notes: Sequence[Note], latest: Note) -> Optional[Note]:
         return next((note for note in notes if note.name == latest.name), None)
     if latest.command == "FT.DROPINDEX":    # Without DD, only one shard has a note.
         notes = [note for note in notes if note.arguments == latest.arguments]
-    if not latest.transaction:
-        notes = [note for note in notes if note.flushed_database == latest.flushed_database]
     if latest.transaction:
-        parts = [note for note in notes if note.transaction == latest.transaction]
-        if parts:
-            return max(parts, key=lambda note: (note.command == latest.command, note.keys))
-        notes = [note for note in notes if note.transaction is None]
-    elif latest.transaction is not None:
-        notes = [note for note in notes if not note.transaction and _is_same_request(note, latest)]
+        return max((note for note in notes if note.transaction == latest.transaction), default=None,
+                   key=lambda note: (note.command == latest.command, note.keys))
+    notes = [note for note in notes if note.flushed_database == latest.flushed_database and not note.transaction
+             and _is_same_request(note, latest)]
     return latest_note([note for note in notes if abs(note.time_ms - latest.time_ms) <= _close_ms(latest)])
 
 

@@ -12,7 +12,6 @@ from ...connection.endpoint import parse_name
 from ...model.times import parse_time
 from ..common.arguments import add_json_option, add_node_options, connect
 from ..common.screen import new_console
-from .undo_clocks import TRUST_OPTION
 from .undo_verbs import UndoRun
 
 TIME_TEXT = ("TIME formats: 10:42, 10:42:05.250, '2026-12-26 10:42:05' (each with an optional UTC offset such as "
@@ -112,12 +111,6 @@ def _add_choice_options(parser: Parser) -> None:
     parser.add_argument("--functions", action="store_true", help="include function libraries")
     parser.add_argument("--only-functions", action="store_true",
                         help="select only function libraries and no keys; implied by --before FUNCTION")
-    _add_trust_option(parser)
-
-
-def _add_trust_option(parser: Parser) -> None:
-    parser.add_argument(TRUST_OPTION, action="store_true",
-                        help="accept an ambiguous time on nodes older than 0.4.0; this can select the wrong writes")
 
 
 def _check_choice_options(parser: Parser, args: argparse.Namespace) -> None:
@@ -141,7 +134,6 @@ def add_backup_options(parser: Parser) -> None:
     parser.add_argument("--at", action=_Once, type=checked(parse_time), metavar="TIME",
                         help="back up all shards as of this point in time, or fail (default: now, where the nodes "
                              "support it)")
-    _add_trust_option(parser)
     parser.set_defaults(before=None, keys=None, shard=None)
 
 

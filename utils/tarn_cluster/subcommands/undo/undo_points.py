@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from typing import Dict, Iterable, List, Sequence, Tuple
+from typing import Dict, List, Sequence, Tuple
 
 from ...connection.link import Address, NodeError
 from ...model.node import Node
@@ -12,7 +12,7 @@ from .undo_job import AmbiguousTime, FinalError, UndoJobs
 from .undo_logs import OFFSET, has_past
 from .undo_shards import AHEAD_MS_MAX, Clock, read_clocks, read_info
 
-FENCE_MS_MAX = 2000     # how long a run waits for the slowest clock, if a node is too old for offsets
+FENCE_MS_MAX = 2000     # how long a run waits at most for the slowest clock
 OWN_CLOCK = Clock(Address("", 0), 0, 0, 0)
 
 
@@ -22,19 +22,15 @@ def present(jobs: UndoJobs, nodes: Sequence[Node]) -> Point:
     The ends of the WALs cannot be read at the same instant. So each shard advances from its end to a common instant,
     expressed on its own clock. A clock that jumps meanwhile affects only the writes during this call.
     A single shard reads no WAL for this, so it can still be rolled back to before a corrupt record."""
-    ends = jobs.all(lambda node: read_info(node.address, jobs.access).get(OFFSET), nodes)
+    ends = jobs.all(lambda node: read_info(node.address, jobs.access).get(OFFSET, ""), nodes)
     clocks = read_clocks(jobs, nodes)
     slowest = min(clocks, key=lambda clock: clock.ahead_ms_max)
-    leads = [0 if end is None else clock.lead_ms(slowest) for end, clock in zip(ends, clocks)]
-    for end, clock in zip(ends, clocks):
-        if end is None and clock.lead_ms(slowest) > FENCE_MS_MAX:
-            raise NodeError(f"the clock on {clock.address} is {clock.lead_ms(slowest) / 1000:.1f} s ahead of the clock on "
-                            f"{slowest.address}: synchronize the clocks, or upgrade {clock.address}")
+    leads = [clock.lead_ms(slowest) for clock in clocks]
     times = [clock.now_ms - lead_ms for clock, lead_ms in zip(clocks, leads)]
     time.sleep((min(max(times) - min(times), FENCE_MS_MAX) + 2) / 1000)
 
     def advance(index: int) -> str:
-        node, start = nodes[index], Point(max(times) + leads[index], ends[index] or "")
+        node, start = nodes[index], Point(max(times) + leads[index], ends[index])
         if len(nodes) == 1 or not start.offsets or not has_past(node):
             return start.offsets
         return jobs.finish(node.address, "FIND", "AT", start.word, "ADVANCE").offset
@@ -61,13 +57,6 @@ def reference_clocks(when: When, clocks: Sequence[Clock]) -> List[Clock]:
     return [min(clocks, key=lambda clock: clock.now_ms)] if when.is_relative else [OWN_CLOCK, *clocks]
 
 
-def version_warnings(nodes: Iterable[Node]) -> List[str]:
-    """Names those of the nodes that do not record clock changes."""
-    older = sorted({str(node.address) for node in nodes if OFFSET not in node.info})
-    return [f"Warning: the older version on {', '.join(older)} does not record clock changes. If a clock was changed, "
-            "this time can select the wrong writes. Verify the data."] if older else []
-
-
 def time_of(when: When, now_ms: int) -> int:
     """The time in Unix milliseconds."""
     try:
@@ -90,8 +79,7 @@ def are_skewed(clocks: Sequence[Clock]) -> bool:
 
 def find_offsets(jobs: UndoJobs, points: Sequence[Tuple[Node, Point]]) -> List[str]:
     """The offsets of the nodes that retain their points. Raises AmbiguousTime if a node's clock was changed."""
-    results = jobs.each(lambda pair: jobs.finish(pair[0].address, "FIND", "AT", pair[1].word).offset,
-                        [pair for pair in points if OFFSET in pair[0].info])
+    results = jobs.each(lambda pair: jobs.finish(pair[0].address, "FIND", "AT", pair[1].word).offset, points)
     for result in results:
         if isinstance(result, FinalError):
             raise result

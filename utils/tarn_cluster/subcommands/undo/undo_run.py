@@ -93,7 +93,7 @@ class Pass:
         self.steps, self.left = sources.steps()     # of the first round; slots with the reason why they are left
         self.tallies: Dict[Address, Tally] = {}
         self.same_count = 0                         # keys that are as they were; another round counts them again
-        self._existing: Optional[Set[bytes]] = set()     # named keys of then or now; None: a node does not tell
+        self._existing: Set[bytes] = set()      # named keys of then or now
         self.failure: Optional[NodeError] = None    # that no other attempt would mend
         self.transactions: Dict[str, Set[int]] = {}     # that were open at the moment, with their slots
         self.indexes: List[Definition] = []         # of the recovery point
@@ -125,13 +125,11 @@ class Pass:
         return sum(tally.counts[kind] for tally in self.tallies.values() for kind in kinds)
 
     def unknown_keys(self) -> Tuple[int, List[bytes]]:
-        """Counts and lists the named keys that existed neither then nor now. Earlier versions only let us count."""
+        """Counts and lists the named keys that existed neither then nor now."""
         keys = self._choice.keys
         if keys is None or self._choice.patterns or self.stop.is_set() or not self.is_counted:
             return 0, []
         names = self._choice.names(list(keys))
-        if self._existing is None:
-            return 0 if self.left else max(len(names) - self.count(*KINDS) - self.same_count, 0), []
         unknown = sorted(set(names).difference(self._existing, *(keys[slot] for slot in self.left)))
         return len(unknown), unknown
 
@@ -218,12 +216,11 @@ class Pass:
         """Answers the slots that the owner has left. Keys that lacked room get a second job if the first one has
         removed others, which may have come later in its order."""
         if self._is_spared(step):
-            if self._existing is not None:
-                self._existing.update(self._choice.names(step.slots))   # Keys that were not looked up are not reported.
+            self._existing.update(self._choice.names(step.slots))   # Keys that were not looked up are not reported.
             return set()
         words = [*self._slots_words(step), *self._choice.words(step.slots)]
         if self._goal.keeps_newer:
-            words += ["KEEPNEWER", *(marks.words(step.owner, step.slots) if marks else self._goal.until_words(step.moment))]
+            words += ["KEEPNEWER", *(marks.words(step.slots) if marks else self._goal.until_words(step.moment))]
         exact = ["DAMAGED"] if self._goal.is_command_alone else []
         try:
             job = self._run_job(step, [*words, *exact], is_last=False)
@@ -236,11 +233,8 @@ class Pass:
             job = self._run_job(step, words, is_last=False)
         if ANCHOR in step.slots or ANCHOR not in self._choice.slots:    # Other shards have copies of the definitions.
             self._read_indexes(job, step.source)
-        if "existing" not in job.status:
-            self._existing = None
-        elif (existing := self._existing) is not None:
-            existing.update([key for key, sign in zip(self._choice.names(step.slots), job.status["existing"].decode())
-                             if sign == "1"])
+        self._existing.update([key for key, sign in zip(self._choice.names(step.slots), job.status["existing"].decode())
+                               if sign == "1"])
         return (self._run_job(step, words, is_last=True) if _has_made_room(job) else job).slots("left")
 
     def _read_indexes(self, job: UndoJob, source_node: Node) -> None:

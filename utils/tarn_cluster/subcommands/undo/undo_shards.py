@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import re
 import time
 from contextlib import closing, suppress
-from typing import AbstractSet, Callable, Dict, Iterable, List, NamedTuple, Sequence
+from typing import AbstractSet, Callable, Dict, List, NamedTuple, Sequence
 
 from ...connection.link import Access, Address, Link, NodeError
 from ...model.cluster import Cluster, read_cluster
 from ...model.node import FORMER_COUNT, Node, check_port, parse_info
 from ...model.slots import SLOTS
 from .undo_job import UndoJobs
-from .undo_logs import EARLIEST, former_shards, widest
+from .undo_logs import former_shards, widest
 
 CHAIN_MAX = 8                   # replicas of replicas
 APART_MS_MAX = 100              # harmless between the clocks of two nodes ...
@@ -146,8 +145,8 @@ def why_unfit(node: Node) -> str:
         return f"{node.address} is {program}: point-in-time recovery requires Tarn"
     if node.is_loading:
         return f"{node.address} is loading its data"
-    if EARLIEST not in node.info:
-        return f"{node.address} runs an older Tarn without the UNDO command: upgrade it first"
+    if node.is_outdated:
+        return f"{node.address} runs a version of Tarn before 0.5.0: use the tools of that version, or upgrade it first"
     return ""
 
 
@@ -161,19 +160,8 @@ def check_fit(nodes: Sequence[Node]) -> None:
 def check_keeps_newer(nodes: Sequence[Node]) -> None:
     """Raises an error for the first node that cannot tell which keys were written since a moment."""
     for node in nodes:
-        if FORMER_COUNT not in node.info:
-            raise NodeError(f"{node.address} runs an older Tarn that cannot keep later writes: upgrade it first")
         if node.info.get("aof_enabled") == "0":
             raise NodeError(f"keeping later writes needs appendonly yes on {node.address}")
-
-
-def check_patterns(nodes: Iterable[Node], patterns: Sequence[str]) -> None:
-    """Raises an error if there are several patterns, and a node accepts only one. An undo would otherwise change only
-    the upgraded shards."""
-    for node in nodes if len(patterns) > 1 else ():
-        if re.match(r"0\.[1-4]\.", node.info.get("tarn_version", "")):
-            raise NodeError(f"{node.address} runs an older Tarn that accepts only one --match: upgrade it first, or run "
-                            "this command once for each pattern")
 
 
 def no_past_text(node: Node) -> str:

@@ -24,19 +24,18 @@ from ...model.slots import ANCHOR, SLOTS, slot_of
 from ...model.times import Point, When, moment_text
 from ..common.screen import watch
 from . import key_history
-from .undo_clocks import TRUST_OPTION, ClockCheck
+from .undo_clocks import ClockCheck
 from .undo_cut import consistent_present
 from .undo_functions import Functions
 from .undo_job import AmbiguousTime, UndoJobs
-from .undo_logs import EARLIEST, OFFSET, FormerLog, has_past
+from .undo_logs import EARLIEST, FormerLog, has_past
 from .undo_notes import FLUSHES, RUN_NAME, Goal, GoalBefore, History, Sought, join_parts, read_shard_history
 from .undo_plan import NO_MARKS, NO_SOURCE, Sources, Step
-from .undo_points import (are_skewed, check_past, find_offsets, is_ambiguous, present, reference_clocks, resolve, time_of,
-                          version_warnings)
+from .undo_points import are_skewed, check_past, find_offsets, is_ambiguous, present, reference_clocks, resolve, time_of
 from .undo_run import DIFFERENT, KINDS, Choice, Pass
 from .undo_screen import (diff_json, history_json, history_lines, kept_lines, left_lines, name_lines, plan_lines, tally_lines,
                           transaction_lines)
-from .undo_shards import (Clock, Shards, check_fit, check_keeps_newer, check_patterns, clock_warnings, no_past_text, read_clocks,
+from .undo_shards import (Clock, Shards, check_fit, check_keeps_newer, clock_warnings, no_past_text, read_clocks,
                           why_unfit)
 
 # The options that a printed command repeats, besides each --match.
@@ -95,7 +94,6 @@ class UndoRun:
         now_ms = self._read_clocks(able)
         since_ms = check_past(time_of(self.args.since, now_ms), now_ms) if self.args.since else 0
         if key_history.is_wanted(self.args):
-            check_patterns((node for logs in shards for node in logs), self.args.match)
             until = self.args.until
             until_ms = check_past(time_of(until, now_ms), now_ms) if until and not until.is_now else None
             return key_history.KeyHistory(self.jobs, self.args, since_ms, until_ms).show(
@@ -126,10 +124,10 @@ class UndoRun:
         choice, goal = self._read_wish()
         functions = self._read_functions(goal)
         if self.args.only_functions:
-            self._say_named(*self._check_clocks(goal, _nodes_of(functions.steps)))
+            self._check_clocks(goal, _nodes_of(functions.steps))
             return functions.diff_alone(self.args.json)
         compared = Pass("DIFF", self.jobs, self.shards, goal, choice)
-        self._warnings += self._check_clocks(goal, _nodes_of([*compared.steps, *functions.steps]))
+        self._check_clocks(goal, _nodes_of([*compared.steps, *functions.steps]))
         if not self.args.json:
             self.say(f"Comparing {self._choice_text(choice)} with the data as of {_goal_text(goal)}.",
                      *plan_lines(goal, compared.steps), *map(self._names, self._warnings))
@@ -158,7 +156,7 @@ class UndoRun:
             return self._undo_functions(functions, goal)
         asks = self.args.dry_run or not self.args.yes
         first = Pass("DIFF" if asks else "APPLY", self.jobs, self.shards, goal, choice)
-        self._warnings += self._check_clocks(goal, _nodes_of([*first.steps, *functions.steps]))
+        self._check_clocks(goal, _nodes_of([*first.steps, *functions.steps]))
         self.say(_plan_text(goal, self._choice_text(choice)),
                  *plan_lines(goal, first.steps), *map(self._names, self._warnings),
                  *self._left_lines(first.left, "Warning: skipping"), *functions.lines())
@@ -188,7 +186,7 @@ class UndoRun:
 
     def _undo_functions(self, functions: Functions, goal: Goal) -> int:
         """The same for the libraries of functions alone."""
-        self._warnings += self._check_clocks(goal, _nodes_of(functions.steps))
+        self._check_clocks(goal, _nodes_of(functions.steps))
         self.say(f"{_plan_text(goal, 'the function libraries')} No keys are changed.",
                  *plan_lines(goal, functions.steps), *map(self._names, self._warnings), *functions.lines())
         if not functions.are_different or not agreed(self.args):
@@ -208,7 +206,6 @@ class UndoRun:
         """The keys and the moment that the options name."""
         slots = self._shard_slots()
         cluster = self.shards.cluster
-        check_patterns(cluster.nodes.values(), self.args.match)
         sharded = None if self.shards.is_single else cluster.sharded_databases
         if self.args.db and not self.shards.is_single and sharded is None:
             raise NodeError("this cluster runs a version that supports only database 0")
@@ -299,9 +296,8 @@ class UndoRun:
         self._warnings = clock_warnings(self._clocks)
         return min(clock.now_ms for clock in self._clocks)
 
-    def _check_clocks(self, goal: Goal, readers: Iterable[Node]) -> List[str]:
-        """Raises AmbiguousTime if a wrong clock may mislead one of the nodes that look up the goal. Otherwise returns
-        warnings about the nodes for which that cannot be ruled out."""
+    def _check_clocks(self, goal: Goal, readers: Iterable[Node]) -> None:
+        """Raises AmbiguousTime if a wrong clock may mislead one of the nodes that look up the goal."""
         nodes = list({node.id: node for node in readers}.values())
         points: List[Tuple[When, Point]] = []
         if not all(goal.moment_at(node).note for node in nodes):
@@ -311,20 +307,17 @@ class UndoRun:
 
         def check(node: Node) -> None:
             for when, point in points:
-                if when.is_now:
-                    ClockCheck(self.jobs, self.shards, node, point).check_present()
-                else:
+                if not when.is_now:
                     is_typed = when is self.args.at or when is self.args.until
                     references = reference_clocks(when, self._clocks) if is_typed else self._clocks
                     ClockCheck(self.jobs, self.shards, node, point).check_past(references)
         try:
-            self.jobs.all(check, [node for node in nodes if OFFSET in node.info or not self.args.trust_timestamps])
+            self.jobs.all(check, nodes)
         except AmbiguousTime as error:
             if not self.args.before or goal.until_ms:
                 raise
             raise AmbiguousTime(f"{error}\nA time is needed because a shard has no {goal.command}. Select one shard at a time "
                                 "with --shard NODE, or use --to") from None
-        return [] if all(when.is_now for when, _ in points) else version_warnings(nodes)
 
     def _choice_text(self, choice: Choice) -> str:
         """Describes the selected keys for a plan."""
@@ -345,7 +338,7 @@ class UndoRun:
             living = [node.address for node in self.shards.owners(choice.slots) if not node.failed]
             if living:
                 options.update(node=living[0], shard=living[0] if self.args.shard else None)
-        words = ["undo", *moment, *["--functions"] * self.args.functions, *[TRUST_OPTION] * self.args.trust_timestamps]
+        words = ["undo", *moment, *["--functions"] * self.args.functions]
         for name, given in [*(("match", pattern) for pattern in self.args.match), *((name, options[name]) for name in REPEATED)]:
             if given not in (None, ""):
                 # The parser would take a value that begins with a dash for an option.
