@@ -27,7 +27,7 @@ def fill(side: Side, count: int) -> None:
     for first in range(0, count, BATCH_KEYS):
         keys = [b"key:%d" % number for number in range(first, min(first + BATCH_KEYS, count))]
         for part in side.route(Batch(side.nodes[0], 0, keys)):
-            side.wire(part.node).ask_all([("SET", key, os.urandom(VALUE_BYTES)) for key in part.keys])
+            side.wire(part.node).ask_in_turn([("SET", key, os.urandom(VALUE_BYTES)) for key in part.keys])
 
 
 def main(tarn_server: str, redis_server: str, keys: int) -> None:

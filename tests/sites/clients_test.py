@@ -17,7 +17,7 @@ NAME = "mymaster"
 def read(node: Node, *words: Word, port: int = 0) -> Any:
     """Sends one command after READONLY."""
     with closing(node.connect(port)) as wire:
-        return wire.ask_all([["READONLY"], words])[1]
+        return wire.ask_in_turn([["READONLY"], words])[1]
 
 
 def offered_ports(node: Node) -> set[int]:
@@ -53,7 +53,7 @@ class ClientsTest(unittest.TestCase):
         """Forms the cluster, and returns a standalone client that has set a and b to 1 in both sites."""
         cluster.form()
         wire = self.connect(cluster.east.nodes[0], cluster.east.nodes[0].standalone_port)
-        self.assertEqual(wire.ask_all([["SET", "a", 1], ["SET", "b", 1], ["WAITSTANDBY", 0]])[2], 1)
+        self.assertEqual(wire.ask_in_turn([["SET", "a", 1], ["SET", "b", 1], ["WAITSTANDBY", 0]])[2], 1)
         return wire
 
     def check_local_reads(self, site: Site) -> None:
@@ -64,7 +64,7 @@ class ClientsTest(unittest.TestCase):
             self.assertEqual(read(node, "MGET", "a", "b", port=node.standalone_port), [b"1", b"1"])
             reader = self.connect(node, node.replica_port)
             self.assertRaisesRegex(NodeError, "CLUSTERDOWN", reader.ask, "SET", "a", 2)
-            self.assertEqual(reader.ask_all([["PING"], ["GET", "a"], ["GET", "b"]])[1:], [b"1", b"1"])
+            self.assertEqual(reader.ask_in_turn([["PING"], ["GET", "a"], ["GET", "b"]])[1:], [b"1", b"1"])
             self.assertRaisesRegex(NodeError, "CLUSTERDOWN", node.ask, "GET", "a", port=node.standalone_port)
             self.assertIn(b"cluster_state:ok", node.ask("CLUSTER", "INFO"))
             self.assertEqual(node.http("/health/ready")[0], 200)
@@ -81,7 +81,7 @@ class ClientsTest(unittest.TestCase):
             self.assertEqual([len(pairs(shard)["nodes"]) for shard in home[0].ask("CLUSTER", "SHARDS")], [2, 2])
             self.assertRaisesRegex(NodeError, "MOVED", read, west.nodes[0], "SET", "b", 1)
             reader = self.connect(west.nodes[0], west.nodes[0].replica_port)
-            self.assertEqual(reader.ask_all([["INCR", "c"], ["GET", "c"]]), [1, b"1"])
+            self.assertEqual(reader.ask_in_turn([["INCR", "c"], ["GET", "c"]]), [1, b"1"])
             cluster.link.cut()
             self.check_local_reads(west)
             self.assertEqual(reader.ask("GET", "a"), b"1")
@@ -137,9 +137,9 @@ class ClientsTest(unittest.TestCase):
                          "SCAN 0", "MSET a 2 b 2", "FLUSHALL", "PSUBSCRIBE *", "CLIENT TRACKING ON BCAST"):
                 cluster.east.ask(*line.split())
             script = cluster.east.ask("SCRIPT", "LOAD", "return 1")
-            self.assertEqual(writer.ask_all([["SET", "a", 3], ["WAITSTANDBY", 20]])[1], 0)
+            self.assertEqual(writer.ask_in_turn([["SET", "a", 3], ["WAITSTANDBY", 20]])[1], 0)
             direct = self.connect(cluster.east.nodes[0])
-            self.assertEqual(direct.ask_all([["MULTI"], ["INCR", "b"], ["WAITSTANDBY", 0], ["EXEC"]])[3], [1, 0])
+            self.assertEqual(direct.ask_in_turn([["MULTI"], ["INCR", "b"], ["WAITSTANDBY", 0], ["EXEC"]])[3], [1, 0])
             for process in processes:
                 process.send_signal(signal.SIGCONT)
             self.assertEqual([writer.ask("WAITSTANDBY", 0), direct.ask("WAITSTANDBY", 0)], [1, 1])
@@ -179,14 +179,14 @@ class ClientsTest(unittest.TestCase):
             sentinel.ask("SUBSCRIBE", "+switch-master")
             writer.ask("CONFIG", "SET", "notify-keyspace-events", "K$")
             events.ask("SUBSCRIBE", "__keyspace@0__:b")
-            tracker.ask_all([["CLIENT", "TRACKING", "ON", "REDIRECT", cache.ask("CLIENT", "ID")], ["GET", "b"]])
+            tracker.ask_in_turn([["CLIENT", "TRACKING", "ON", "REDIRECT", cache.ask("CLIENT", "ID")], ["GET", "b"]])
             cache.ask("SUBSCRIBE", "__redis__:invalidate")
             for wire in (blocked, direct):
                 wire.send([["BLPOP", "{a}list", 0]])
             cluster.switch(cluster.west)
             self.assertEqual(sentinel.receive(1)[0][2].decode().split()[3:], [cluster.west.host, str(new.standalone_port)])
             self.assertIn(f"MOVED 15495 {new.address}", str(direct.receive(1)))
-            self.assertEqual(writer.ask_all([["RPUSH", "{a}list", "x"], ["SET", "b", 2], ["WAITSTANDBY", 0]])[2], 1)
+            self.assertEqual(writer.ask_in_turn([["RPUSH", "{a}list", "x"], ["SET", "b", 2], ["WAITSTANDBY", 0]])[2], 1)
             self.assertEqual(blocked.receive(1)[0][1], b"x")
             self.assertEqual(events.receive(1)[0][2], b"set")
             self.assertEqual(cache.receive(1)[0][0], b"message")
@@ -213,7 +213,7 @@ class ClientsTest(unittest.TestCase):
             wait_until("the node is a primary again", lambda: old.ask("GET", "b") == b"1")
             for wire in (local, forwarded, direct):
                 self.assertRaisesRegex(NodeError, "primary changed", wire.ask, "WAITSTANDBY", 0)
-                self.assertEqual(wire.ask_all([["SET", "b", 2], ["WAITSTANDBY", 0]])[1], 1)
+                self.assertEqual(wire.ask_in_turn([["SET", "b", 2], ["WAITSTANDBY", 0]])[1], 1)
 
     def test_a_restarted_home_site_serves_nothing_until_contact(self) -> None:
         """The standby site could have been promoted."""

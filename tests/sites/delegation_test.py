@@ -34,10 +34,10 @@ class DelegationTest(unittest.TestCase):
 
     def check_commands(self, wire: Wire) -> None:
         """Checks the order of a pipeline, and the commands of EXEC that no shard runs."""
-        self.assertEqual(wire.ask_all([["MSET", "a", 1, "b", 2], ["INCR", "a"], ["RENAME", "a", "c"], ["INCR", "c"],
+        self.assertEqual(wire.ask_in_turn([["MSET", "a", 1, "b", 2], ["INCR", "a"], ["RENAME", "a", "c"], ["INCR", "c"],
                                        ["DEL", "a", "b"], ["FLUSHALL"], ["GET", "c"]])[3::3], [3, None])
         script = wire.ask("SCRIPT", "LOAD", "return redis.call('INCR', KEYS[1])")
-        replies = wire.ask_all([["MULTI"], ["INCR", "a"], ["CLIENT", "SETNAME", "n"], ["EVALSHA", script, 1, "b"],
+        replies = wire.ask_in_turn([["MULTI"], ["INCR", "a"], ["CLIENT", "SETNAME", "n"], ["EVALSHA", script, 1, "b"],
                                 ["SELECT", 1], ["ECHO", "e"], ["EXEC"], ["GET", "a"], ["SELECT", 0],
                                 ["DEL", "a", "b"], ["CLIENT", "GETNAME"]])
         self.assertEqual([replies[6][::2], replies[7], *replies[9:]], [[1, 1, b"e"], None, 2, b"n"])
@@ -46,12 +46,12 @@ class DelegationTest(unittest.TestCase):
         """Checks watches and queues on one shard and on several, with and without a conflict."""
         for watched, written in (("a", "a"), ("a", "b"), ("ab", "c"), ("c", "ab")):
             for conflicts in (True, False):
-                wire.ask_all([["GET", "a"], *(["WATCH", key] for key in watched), ["MGET", "a", "b"]])
+                wire.ask_in_turn([["GET", "a"], *(["WATCH", key] for key in watched), ["MGET", "a", "b"]])
                 if conflicts:
                     home.ask("INCR", watched[-1])
-                reply = wire.ask_all([["MULTI"], *(["INCR", key] for key in written), ["EXEC"]])[-1]
+                reply = wire.ask_in_turn([["MULTI"], *(["INCR", key] for key in written), ["EXEC"]])[-1]
                 self.assertEqual(reply is None, conflicts, (watched, written))
-        self.assertEqual(wire.ask_all([["WATCH", "a", "b"], ["MSET", "a", 1, "b", 1], ["UNWATCH"],
+        self.assertEqual(wire.ask_in_turn([["WATCH", "a", "b"], ["MSET", "a", 1, "b", 1], ["UNWATCH"],
                                        ["MULTI"], ["INCR", "a"], ["INCR", "b"], ["EXEC"]])[-1], [2, 2])
 
     def check_blocking(self, wire: Wire, site: Site) -> None:
@@ -76,7 +76,7 @@ class DelegationTest(unittest.TestCase):
         """Checks the order of messages from a script, from EXEC and from the entry node."""
         subscriber.ask("SUBSCRIBE", "news")
         script = ["EVAL", "redis.call('PUBLISH', 'news', ARGV[1])", 1, "b"]
-        wire.ask_all([["MULTI"], ["INCR", "a"], [*script, 1], ["PUBLISH", "news", 2], ["EXEC"],
+        wire.ask_in_turn([["MULTI"], ["INCR", "a"], [*script, 1], ["PUBLISH", "news", 2], ["EXEC"],
                       ["WATCH", "b"], ["MULTI"], [*script, 3], ["EXEC"], ["PUBLISH", "news", 4]])
         self.assertEqual([int(message[2]) for message in subscriber.receive(4)], [1, 2, 3, 4])
 
@@ -84,7 +84,7 @@ class DelegationTest(unittest.TestCase):
         """Checks that a value from a transaction does not stay in the client's cache."""
         wire.ask("CLIENT", "TRACKING", "ON", "REDIRECT", cache.ask("CLIENT", "ID"))
         cache.ask("SUBSCRIBE", "__redis__:invalidate")
-        wire.ask_all([["MULTI"], ["SET", "a", 1], ["GET", "b"], ["EXEC"]])
+        wire.ask_in_turn([["MULTI"], ["SET", "a", 1], ["GET", "b"], ["EXEC"]])
         home.ask("SET", "b", 2)
         self.assertEqual(cache.receive(1)[0][0], b"message")
 
@@ -109,7 +109,7 @@ class DelegationTest(unittest.TestCase):
             wire, process = self.connect(cluster.west), cluster.west.nodes[2].process
             assert process
             process.send_signal(signal.SIGSTOP)
-            self.assertEqual(wire.ask_all([["GET", "a"], ["MSET", "b", 1, "a", 1], ["WAITSTANDBY", 1000]])[2], 0)
+            self.assertEqual(wire.ask_in_turn([["GET", "a"], ["MSET", "b", 1, "a", 1], ["WAITSTANDBY", 1000]])[2], 0)
             process.send_signal(signal.SIGCONT)
             self.assertEqual(wire.ask("WAITSTANDBY", 0), 1)
             wire.ask("MSET", "b", 2, "a", 2)
@@ -131,10 +131,10 @@ class DelegationTest(unittest.TestCase):
             count = 0
             while count < 20 or cluster.west.nodes[0].sites()["switching"]:
                 count += 1
-                replies = writers[count % 2].ask_all([["MULTI"], ["INCR", "a"], ["INCR", "b"], ["EXEC"]])
+                replies = writers[count % 2].ask_in_turn([["MULTI"], ["INCR", "a"], ["INCR", "b"], ["EXEC"]])
                 self.assertEqual(replies[3], [count, count])
             cluster.settle(cluster.west)
-            writers[0].ask_all([["XADD", "{b}s", "2-1", "f", "new"], ["RPUSH", "{b}l", "x", "x"]])
+            writers[0].ask_in_turn([["XADD", "{b}s", "2-1", "f", "new"], ["RPUSH", "{b}l", "x", "x"]])
             for reader, popper in zip(readers, poppers):
                 self.assertEqual(reader.receive(1)[0], [[b"{b}s", [[b"2-1", [b"f", b"new"]]]]])
                 self.assertEqual(popper.receive(1)[0], [b"{b}l", b"x"])

@@ -236,7 +236,7 @@ class Drill:
         write long after its client has timed out."""
         def read() -> dict[str, list[bytes]]:
             with closing(node.connect(node.standalone_port)) as wire:
-                return dict(zip(all_keys, wire.ask_all([("LRANGE", key, 0, -1) for key in all_keys])))
+                return dict(zip(all_keys, wire.ask_in_turn([("LRANGE", key, 0, -1) for key in all_keys])))
 
         node, all_keys = self.home.nodes[0], [*self._lists, *keys]
         lists = wait_until("the lists are read", read)

@@ -59,7 +59,7 @@ class Drills(unittest.TestCase):
             cluster.east.ask("FUNCTION", "LOAD", LIBRARY)
             node = cluster.east.nodes[0]
             with closing(node.connect(node.standalone_port)) as wire:
-                wire.ask_all([("SET", *pair) for pair in values.items()])
+                wire.ask_in_turn([("SET", *pair) for pair in values.items()])
                 self.assertEqual(wire.ask("WAITSTANDBY", 30000), 1)
             home = run_rounds(cluster, ROUNDS).home
             for node in cluster.running():
@@ -69,4 +69,4 @@ class Drills(unittest.TestCase):
                     wire.ask("AUTH", "app", "app-password")
                     self.assertEqual(wire.ask("FCALL", "length", 1, "cold:0"), COLD_VALUE_BYTES)
                     if node.site is home:
-                        self.assertTrue(wire.ask_all([("GET", key) for key in values]) == list(values.values()))
+                        self.assertTrue(wire.ask_in_turn([("GET", key) for key in values]) == list(values.values()))

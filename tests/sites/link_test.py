@@ -27,7 +27,7 @@ def fill(node: Node, mebibytes: int) -> None:
     """Writes incompressible values."""
     with closing(node.connect()) as wire:
         for _ in range(mebibytes):
-            wire.ask_all([("SET", f"key:{i}", os.urandom(MIB // 64)) for i in range(64)])
+            wire.ask_in_turn([("SET", f"key:{i}", os.urandom(MIB // 64)) for i in range(64)])
 
 
 def snapshot(node: Node) -> None:

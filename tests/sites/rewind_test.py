@@ -19,13 +19,13 @@ def write_keys(node: Node, count: int, size: int = 100) -> None:
     """Writes incompressible values to scattered slots."""
     with closing(node.connect()) as wire:
         for first in range(0, count, 500):
-            wire.ask_all([("SET", f"key:{i}", os.urandom(size)) for i in range(first, min(count, first + 500))])
+            wire.ask_in_turn([("SET", f"key:{i}", os.urandom(size)) for i in range(first, min(count, first + 500))])
 
 
 def write(node: Node, commands: str) -> None:
     """Runs commands that are separated by semicolons."""
     with closing(node.connect(node.standalone_port)) as wire:
-        wire.ask_all([command.split() for command in commands.split(";")])
+        wire.ask_in_turn([command.split() for command in commands.split(";")])
 
 
 def write_all_types(node: Node, word: str) -> None:

@@ -6,7 +6,7 @@ from typing import Any, Sequence
 
 from machines import STANDALONE_PORT
 from session import Session
-from tarn_cluster.connection.wire import Command
+from tarn_cluster.connection.resp import Command
 
 MIB = 1 << 20
 VALUE_BYTES = 16000

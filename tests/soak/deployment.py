@@ -166,7 +166,7 @@ class Deployment:
     def _count_evictions(self, machine: Machine) -> int:
         """Unlike info(), gives up soon on a server that does not answer."""
         with self.connect(machine, PORT) as wire:
-            stats = wire.ask_all([("AUTH", self.password), ("INFO", "stats")])[1]
+            stats = wire.ask_in_turn([("AUTH", self.password), ("INFO", "stats")])[1]
         return int(parse_info(stats.decode())["evicted_keys"])
 
     def tool(self, *words: str, at: Machine | None = None) -> tuple[int, str]:

@@ -7,7 +7,8 @@ import random
 import struct
 from typing import Any, Iterator
 
-from tarn_cluster.connection.wire import Command, Wire
+from tarn_cluster.connection.resp import Command
+from tarn_cluster.connection.wire import Wire
 
 INDEX = "documents"
 BUSY_KEYS = [f"document:busy:{number}" for number in range(100)]
@@ -53,7 +54,7 @@ def requests(source: random.Random) -> Iterator[Command]:
 def prepare(wire: Wire) -> None:
     """Writes the quiet documents for the next round, and sends each kind of request. All must succeed."""
     source = random.Random()
-    wire.ask_all([*(_write(key, source) for key in QUIET_KEYS), *requests(source)])
+    wire.ask_in_turn([*(_write(key, source) for key in QUIET_KEYS), *requests(source)])
 
 
 def has_index(wire: Wire) -> bool:
@@ -63,7 +64,7 @@ def has_index(wire: Wire) -> bool:
 
 def verify(wire: Wire) -> int:
     """Fails unless searches find what the keys contain. Returns the number of documents. Nobody may be writing."""
-    values = wire.ask_all([("HMGET", key, "color", "size", "title", "vector") for key in KEYS])
+    values = wire.ask_in_turn([("HMGET", key, "color", "size", "title", "vector") for key in KEYS])
     found: dict[bytes, list[Any]] = {key.encode(): fields for key, fields in zip(KEYS, values) if fields[0] is not None}
     expected = [(_matching("*"), set(found))]
     for color, word in itertools.product(COLORS, WORDS):
@@ -73,6 +74,6 @@ def verify(wire: Wire) -> int:
         expected.append((_matching(f"@size:[{low} ({low + 20}]"),
                          {key for key, fields in found.items() if low <= int(fields[1]) < low + 20}))
     expected += [(_nearest(fields[3], 1), {key}) for key, fields in found.items()]
-    for (command, keys), reply in zip(expected, wire.ask_all([command for command, _ in expected])):
+    for (command, keys), reply in zip(expected, wire.ask_in_turn([command for command, _ in expected])):
         assert reply[0] == len(keys) and set(reply[1:]) == keys, f"{command[:3]} finds {reply}, but the keys are {keys}"
     return len(found)

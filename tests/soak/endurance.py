@@ -21,7 +21,7 @@ import mistakes
 from machines import STANDALONE_PORT, Machine
 from session import Session
 from tarn_cluster.connection.link import NodeError
-from tarn_cluster.connection.wire import Command
+from tarn_cluster.connection.resp import Command
 from writers import slot_of
 
 # These mistakes cannot spare a node, or change its limits.
@@ -190,9 +190,9 @@ class Endurance:
             due = time.monotonic() + BATCH_SECONDS
             with self.deployment.connect(self.survivor, STANDALONE_PORT) as wire:
                 wire.ask("AUTH", self.deployment.password)
-                requests += len(wire.ask_all(list(batch(number, self.keys))))
+                requests += len(wire.ask_in_turn(list(batch(number, self.keys))))
                 if self.deployment.variant.has_search:
-                    requests += len(wire.ask_all(list(documents.requests(random.Random(number)))))
+                    requests += len(wire.ask_in_turn(list(documents.requests(random.Random(number)))))
             if number % BATCHES_PER_SNAPSHOT == 0:
                 self.deployment.wait("a snapshot is saved", lambda: self.deployment.ask(self.survivor, "SAVE"))
             time.sleep(max(0, due - time.monotonic()))

@@ -365,7 +365,7 @@ def throttle_standby(session: Session) -> None:
     for machine in standby:
         run("tc", "qdisc", "add", "dev", machine.label, "root", "tbf", "rate", "4mbit", "burst", "16kb", "latency", "100ms")
     with deployment.connect(deployment.site()[0], STANDALONE_PORT) as wire:
-        wire.ask_all([("AUTH", deployment.password), ("SET", "large", session.random.randbytes(4 << 20)), ("DEL", "large")])
+        wire.ask_in_turn([("AUTH", deployment.password), ("SET", "large", session.random.randbytes(4 << 20)), ("DEL", "large")])
         deployment.wait("the large value reaches the standby site", lambda: wire.ask("WAITSTANDBY", 500) == 1)
     for machine in standby:
         run("tc", "qdisc", "delete", "dev", machine.label, "root")

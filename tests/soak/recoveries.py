@@ -158,7 +158,7 @@ def undo_flush(session: Session) -> None:
     incident.apply(incident.data.change)
     with incident.without_clients():
         with incident.connect() as wire:
-            wire.ask_all([("FLUSHALL",), ("FUNCTION", "FLUSH"), ("SET", later, 1)])
+            wire.ask_in_turn([("FLUSHALL",), ("FUNCTION", "FLUSH"), ("SET", later, 1)])
         incident.jump()
         for words in [("FLUSHALL", "--rollback", "--functions")] if is_rollback else [("FLUSHALL",), ("FUNCTION FLUSH",)]:
             incident.undo("--before", *words)

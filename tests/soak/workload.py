@@ -60,7 +60,7 @@ class Client:
                     while not self.stopping.wait(self.workload.pause_seconds):
                         self._request(wire, next(keys))
                         if self.deployment.variant.has_search and source.random() < SEARCH_SHARE:
-                            wire.ask_all(list(documents.requests(source)))
+                            wire.ask_in_turn(list(documents.requests(source)))
             except NodeError as error:
                 self.last_error = str(error)
                 self.stopping.wait(PAUSE_AFTER_ERROR_SECONDS)
@@ -189,7 +189,7 @@ class Workload:
         keys = [*self.verified, *self.keys]
         with self.deployment.connect(self.deployment.site()[0], STANDALONE_PORT) as wire:
             wire.ask("AUTH", self.deployment.password)
-            lists.update(zip(keys, wire.ask_all([("LRANGE", key, 0, -1) for key in keys])))
+            lists.update(zip(keys, wire.ask_in_turn([("LRANGE", key, 0, -1) for key in keys])))
         return True
 
     def _are_copies_equal(self) -> bool:

@@ -83,7 +83,7 @@ class Fetching(unittest.TestCase):
     def test_the_password_comes_first(self):
         node = FakeNode(SENT, orders=3)
         fetched(node, Access("", "secret"))
-        self.assertEqual(node.words[0], [b"AUTH", b"default", b"secret"])
+        self.assertEqual(node.words[0], [b"AUTH", b"secret"])
         with self.assertRaisesRegex(NodeError, "WRONGPASS"):
             fetched(FakeNode(SENT, b"-WRONGPASS invalid\r\n"), Access("me", "secret"))
 

@@ -10,9 +10,6 @@ import tempfile
 import threading
 import time
 import unittest
-from unittest import mock
-
-import redis
 
 from compat.cluster import Node, serves, wait_until
 from compat.resp import Connection
@@ -362,13 +359,8 @@ class TarnTest(Tool):
 
     def test_a_password_is_left_out_for_a_server_without_one(self):
         self.start(1)
-        # As redis-py knows this error since its version 5.
-        text = ("AUTH <password> called without any password configured for the default user. Are you sure your "
-                "configuration is correct?")
-        with mock.patch.dict(redis.connection.DefaultParser.EXCEPTION_CLASSES["ERR"],
-                             {text: redis.AuthenticationError}):
-            link = Link(Address("127.0.0.1", self.nodes[0].port), Access("", "needless"))
-            self.assertEqual(link.ask("PING"), b"PONG")
+        link = Link(Address("127.0.0.1", self.nodes[0].port), Access("", "needless"))
+        self.assertEqual(link.ask("PING"), b"PONG")
         self.assertEqual(link.access.password, "")
         link.close()
 

@@ -102,7 +102,7 @@ class CompleteData(SiteScenarios):
         self.advance(node)
         self.expected = expected
         with self.connect(node) as wire:
-            wire.ask_all([("SELECT", self.data_set.databases[1]), ("FLUSHDB",)])
+            wire.ask_in_turn([("SELECT", self.data_set.databases[1]), ("FLUSHDB",)])
         return before
 
     @staticmethod
@@ -129,7 +129,7 @@ class CompleteData(SiteScenarios):
         server, cluster = self.server()[0], self.cluster(3, sharded="9")[0]
         for name, target, *words in (("plain", cluster), ("now", server), ("earlier", cluster, "--server", TARN_SERVER)):
             with self.connect(target) as wire:
-                wire.ask_all([("FLUSHALL",), ("FUNCTION", "FLUSH")])
+                wire.ask_in_turn([("FLUSHALL",), ("FUNCTION", "FLUSH")])
             self.tool("restore", f"{self.folder}/{name}", "--yes", "--node", target, *words)
             yield f"restoring the backup '{name}'", [target]
 
@@ -139,7 +139,7 @@ class CompleteData(SiteScenarios):
         self.tool("undo", "--to", self.damage(nodes[0]), "--functions", "--yes", "--node", nodes[0])
         yield "undo --to", nodes[:1]
         with self.connect(nodes[0]) as wire:
-            wire.ask_all([("FLUSHALL",), ("FUNCTION", "FLUSH")])
+            wire.ask_in_turn([("FLUSHALL",), ("FUNCTION", "FLUSH")])
         for command in ("FLUSHALL", "FUNCTION FLUSH"):
             self.tool("undo", "--before", command, "--yes", "--node", nodes[0])
         yield "undo --before", nodes[:1]

@@ -14,7 +14,8 @@ from dataclasses import dataclass, replace
 from typing import Any, Iterator
 
 from tarn_cluster.connection.link import Refusal
-from tarn_cluster.connection.wire import Command, Wire
+from tarn_cluster.connection.resp import Command
+from tarn_cluster.connection.wire import Wire
 
 FAR_MS = 4_102_444_800_123
 # The slots of these hash tags are 3300 and 15495, so they are on different shards.
@@ -55,16 +56,16 @@ class DataSet:
         low, high = (f"{self.name}:{tag}" for tag in (LOW, HIGH))
         wire.ask("FUNCTION", "LOAD", "REPLACE", self._library("version", version))
         for database in self.databases:
-            wire.ask_all([("SELECT", database), *(
+            wire.ask_in_turn([("SELECT", database), *(
                 [prefix + word[1:] if isinstance(word, str) and word.startswith("@") else word for word in command]
                 for prefix in (low, high) for command in commands)])
-            wire.ask_all([("MSET", f"{low}order", version, f"{high}payment", database),
+            wire.ask_in_turn([("MSET", f"{low}order", version, f"{high}payment", database),
                           ("LMOVE", f"{low}list", f"{high}list", "LEFT", "RIGHT"),
                           ("SUNIONSTORE", f"{low}union", f"{low}set", f"{high}numbers"),
                           ("SET", f"{low}renamed", version, "PXAT", FAR_MS), ("RENAME", f"{low}renamed", f"{high}renamed")])
         transfers = [command for database in self.databases for command in (
             ("SELECT", database), ("DECRBY", f"{low}balance", 10), ("INCRBY", f"{high}balance", 10))]
-        replies = wire.ask_all([("MULTI",), *transfers, ("EXEC",)])[-1]
+        replies = wire.ask_in_turn([("MULTI",), *transfers, ("EXEC",)])[-1]
         assert replies and not any(isinstance(reply, Refusal) for reply in replies), replies
 
     def _library(self, suffix: str, result: int) -> str:
@@ -114,8 +115,8 @@ def read(wire: Wire, prefix: str = "") -> Contents:
     contents: Contents = {}
     has_field_ttls = DataSet().limited_to(wire).has_field_ttls
     for database in _used_databases(wire):
-        for key in wire.ask_all([("SELECT", database), ("KEYS", f"{prefix}*")])[1]:
-            kind, expiry_ms = wire.ask_all([("TYPE", key), ("PEXPIRETIME", key)])
+        for key in wire.ask_in_turn([("SELECT", database), ("KEYS", f"{prefix}*")])[1]:
+            kind, expiry_ms = wire.ask_in_turn([("TYPE", key), ("PEXPIRETIME", key)])
             contents[database, key] = kind, expiry_ms, _read_value(wire, key, kind, has_field_ttls)
     wire.ask("SELECT", 0)
     for library in map(_pairs, wire.ask("FUNCTION", "LIST", "LIBRARYNAME", f"{prefix}*", "WITHCODE")):
@@ -157,7 +158,7 @@ def _read_value(wire: Wire, key: bytes, kind: bytes, has_field_ttls: bool) -> An
             b"zset": lambda: [(member, float(score))
                               for member, score in _pairs(wire.ask("ZRANGE", key, 0, -1, "WITHSCORES")).items()],
             b"ReJSON-RL": lambda: wire.ask("JSON.GET", key),
-            b"MBbloom--": lambda: wire.ask_all([("BF.INFO", key), ("BF.MEXISTS", key, *range(200))])}[kind]()
+            b"MBbloom--": lambda: wire.ask_in_turn([("BF.INFO", key), ("BF.MEXISTS", key, *range(200))])}[kind]()
 
 
 def expect_equal(found: Contents, expected: Contents, when: str) -> None:

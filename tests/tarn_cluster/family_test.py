@@ -101,12 +101,6 @@ class Family(undo_test.Tools):
             self.assertEqual(node.info("tarn_cluster_voters"), "3")
         self.assertRegex(self.tool("check"), "^Note: the loss of one host .*\nNo other problems were found.\n$")
 
-    def test_later_versions_of_redis_py_are_told_to_speak_resp2(self) -> None:
-        for version, protocol in ((4, None), (5, 2), (8, 2)):
-            with mock.patch("redis.VERSION", (version, 0, 0)), mock.patch("tarn_cluster.connection.link._Connection") as connection:
-                Link(Address("127.0.0.1", 1), Access())
-            self.assertEqual(connection.call_args.kwargs.get("protocol"), protocol)
-
 
 class Suggestions(tls_test.WithCertificates):
     """Each test is named after what it proves."""

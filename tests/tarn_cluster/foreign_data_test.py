@@ -12,7 +12,7 @@ from compat.cluster import wait_until
 from json_dialects_test import EXPIRY_MS, answer_handshake
 from restore_test import rdb_string
 from tarn_cluster.connection.link import NodeError
-from tarn_cluster.connection.wire import encode
+from tarn_cluster.connection.resp import encode
 from undo_test import TARN_SERVER, Node, Tools
 
 NAMES = (b"7", b"age", b"name")

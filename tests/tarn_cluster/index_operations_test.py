@@ -16,7 +16,7 @@ from compat.server import REDIS_SERVER, port_pick
 from foreign_data_test import number, primary_of, records, server_log
 from restore_test import rdb_string
 from tarn_cluster.connection.link import Access, Address, Link, Refusal
-from tarn_cluster.connection.wire import encode
+from tarn_cluster.connection.resp import encode
 from tarn_cluster.model.index_info import IndexInfo, creation_of, read_indexes
 from tarn_cluster.model.node import named_fields, parse_info
 from tarn_cluster.move_from_redis import main as move_from_redis

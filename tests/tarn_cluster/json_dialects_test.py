@@ -7,7 +7,8 @@ from typing import Any, List, Tuple
 
 from compat.cluster import wait_until
 from restore_test import rdb_string
-from tarn_cluster.connection.wire import Wire, encode
+from tarn_cluster.connection.resp import encode
+from tarn_cluster.connection.wire import Wire
 from undo_test import Node, Tools
 
 EXPIRY_MS = 4 * 10**12

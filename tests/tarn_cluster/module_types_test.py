@@ -15,7 +15,8 @@ from compat.server import REDIS_SERVER
 from foreign_data_test import server_log
 from restore_test import rdb_file, rdb_string
 from tarn_cluster.connection.link import Access, Link, NodeError, Word
-from tarn_cluster.connection.wire import Wire, encode
+from tarn_cluster.connection.resp import encode
+from tarn_cluster.connection.wire import Wire
 from tarn_cluster.move_from_redis.fingerprint import read_fingerprints
 from tarn_cluster.move_from_redis.source_types import check_types
 from undo_test import IN_CLUSTER, TARN_SERVER, TOP, Node, Tools
@@ -241,10 +242,10 @@ class ModuleTypes(Tools):
 
     def test_a_filter_of_valkey_compares_equal_to_its_copy(self) -> None:
         valkey = mock.Mock()
-        valkey.ask_all.return_value = [b"bloomfltr", -1]
+        valkey.ask_in_turn.return_value = [b"bloomfltr", -1]
         valkey.ask_each.side_effect = lambda commands: [1] * len(commands)
         with closing(Wire(self.start().address, Access())) as wire:
-            wire.ask_all(CHANGES)
+            wire.ask_in_turn(CHANGES)
             self.assertEqual(read_fingerprints(valkey, [b"seeded"], True), read_fingerprints(wire, [b"seeded"], True))
 
     def test_a_refusal_names_the_command_as_text(self) -> None:

@@ -10,7 +10,7 @@ from typing import Any, Callable, Dict, Iterator, Optional, Sequence
 from unittest import mock
 
 from compat.cluster import wait_until
-from tarn_cluster.connection.link import Link, NodeError
+from tarn_cluster.connection.resp import Connection
 from tarn_cluster.model.node import own_row, read_libraries
 from tarn_cluster.subcommands.restore.rdb_batches import Batch, BatchReader
 from undo_test import DATA, TARN_SERVER, Tools
@@ -136,14 +136,14 @@ class Restoring(Tools):
 
     def test_functions_and_databases_wait_for_a_primary_that_does_not_answer(self) -> None:
         self.create(1)
-        ask_each, failing = Link.ask_each, [("FUNCTION", "RESTORE"), ("SELECT", 63)]
+        send, failing = Connection.send, [("FUNCTION", "RESTORE"), ("SELECT", 63)]
 
-        def fail_once(link: Link, commands: Sequence[Any]) -> Any:
+        def fail_once(connection: Connection, commands: Sequence[Any]) -> None:
             if commands and commands[-1][:2] in failing:
                 failing.remove(commands[-1][:2])
-                raise NodeError("no answer")
-            return ask_each(link, commands)
-        with mock.patch.object(Link, "ask_each", fail_once):
+                raise TimeoutError
+            send(connection, commands)
+        with mock.patch.object(Connection, "send", fail_once):
             self.restore(rdb_file({}, b"\xf5" + rdb_string(LIBRARY) + ABSENT_DATABASE), status=INCOMPLETE)
         self.assertEqual((failing, self.nodes[0].ask("FCALL", "f", 0)), ([], 7))
 

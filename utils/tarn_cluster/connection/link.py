@@ -5,11 +5,10 @@ from __future__ import annotations
 import re
 import socket
 import ssl
-from contextlib import ExitStack
-from typing import Any, Dict, List, NamedTuple, Optional, Sequence, Union
+from contextlib import ExitStack, contextmanager
+from typing import Any, Iterator, List, NamedTuple, Optional, Sequence
 
-import redis  # type: ignore[import]
-
+from .resp import Command, Connection, ProtocolError, Refusal, Word
 from .tls import Tls
 
 CONNECT_SECONDS_MAX = 3.0
@@ -24,7 +23,7 @@ NO_PASSWORD_TEXTS = ("without any password configured", "but no password is set"
 LOGIN_DEFERRED_TEXT = "LOADING Logins allow only inspection"
 WAITING_TEXT = "LOADING This node is waiting to join"
 # How a TLS port answers a plaintext request.
-TLS_REQUIRED_TEXT = "ERR This port requires TLS"
+TLS_REQUIRED_TEXT = "This port requires TLS"
 TLS_ADVICE = "This port requires TLS. Add --tls, and --cacert FILE for a private CA"
 # OpenSSL's verification errors for a certificate whose issuer is not trusted.
 UNTRUSTED_CODES = (2, 18, 19, 20, 21)
@@ -34,9 +33,6 @@ MAXCLIENTS_TEXT = "max number of clients reached"
 RESERVED_MARK = b"*-1\r\n"
 # tarn-cluster takes the password from the first of these variables that is set.
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "TARN_PASSWORD", "TARN_AUTH")
-
-Word = Union[str, bytes, int]
-Refusal = redis.ResponseError   # an error that a node answers
 
 
 class NodeError(Exception):
@@ -55,12 +51,16 @@ class RejectedError(NodeError):
     """A server accepted the TCP connection but did not serve it, for example because of TLS or maxclients."""
 
 
+class _FullError(RejectedError):
+    """A server is at maxclients."""
+
+
 class RefusedError(NodeError):
     """A node has answered a command with an error."""
 
     @property
     def is_forbidden(self) -> bool:
-        """Whether the cause is an ACL rule, or a renamed or absent command. redis-py removes the code NOPERM."""
+        """Whether the cause is an ACL rule, or a renamed or absent command."""
         return any(text in str(self).lower() for text in ("no permissions", "unknown command"))
 
 
@@ -132,75 +132,20 @@ class Access(NamedTuple):
     is_for_backup: bool = False         # avoids commands that the backup login of the manual lacks
 
 
-def open_socket(address: Address, access: Access) -> socket.socket:
-    """Connects without redis-py, and does not log in. A Unix socket never uses TLS. Failures are OSErrors."""
+def _open_socket(address: Address, tls: Optional[Tls], answer_seconds_max: float) -> socket.socket:
+    """Connects to a server. A Unix socket never uses TLS. Failures are OSErrors."""
     with ExitStack() as on_failure:
         if address.port:
             connection = on_failure.enter_context(socket.create_connection(address, CONNECT_SECONDS_MAX))
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            connection = access.tls.wrap(connection, address.host) if access.tls else connection
         else:
             connection = on_failure.enter_context(socket.socket(socket.AF_UNIX))
             connection.settimeout(CONNECT_SECONDS_MAX)
             connection.connect(address.host)
+        connection.settimeout(answer_seconds_max)
+        connection = tls.wrap(connection, address.host) if tls and address.port else connection
         on_failure.pop_all()
     return connection
-
-
-class _Parser(redis.connection.DefaultParser):  # type: ignore[misc,valid-type]
-    """Each version of redis-py turns more errors into exceptions of their own, and drops their first word. With
-    this table all versions behave alike: any other error is a Refusal with its whole text, but for "ERR"."""
-
-    EXCEPTION_CLASSES = {"ERR": {MAXCLIENTS_TEXT: redis.ConnectionError},
-                         "LOADING": redis.BusyLoadingError, "NOAUTH": redis.AuthenticationError}
-    is_login_deferred = False
-
-    def parse_error(self, response: str) -> Any:    # pylint: disable=arguments-differ
-        """Keeps the connection to a waiting node open, so that the node can be inspected. Missing TLS is a
-        connection failure, even in reply to AUTH."""
-        if response.startswith(TLS_REQUIRED_TEXT):
-            return redis.ConnectionError(TLS_ADVICE)
-        if response.startswith(LOGIN_DEFERRED_TEXT):
-            self.is_login_deferred = True
-            return b"OK"
-        return Refusal(response) if response.startswith(WAITING_TEXT) else super().parse_error(response)
-
-
-class _Connection(redis.Connection):  # type: ignore[misc]
-    """A connection over TCP, TLS or a Unix socket. redis-py's own class for TLS would read the files for each
-    connection, and knows no --sni."""
-
-    def __init__(self, access: Access, is_reserved: bool, **options: Any) -> None:
-        super().__init__(**options)
-        self._access = access
-        self._is_reserved = is_reserved
-        self._needs_mark = False
-
-    def _connect(self) -> socket.socket:
-        self._needs_mark = self._is_reserved
-        if not self.port:
-            connection = open_socket(Address(self.host, 0), self._access)
-            connection.settimeout(self.socket_timeout)
-            return connection
-        plain: socket.socket = super()._connect()
-        return self._access.tls.wrap(plain, self.host) if self._access.tls else plain
-
-    def send_packed_command(self, command: Any, check_health: bool = True) -> None:
-        """Sends the mark of a reserved connection in one write with the first command, which may be the login."""
-        if self._is_reserved:
-            self.connect()
-        if self._needs_mark and command:
-            self._needs_mark = False
-            command = [RESERVED_MARK + b"".join(command)]
-        super().send_packed_command(command, check_health)
-
-
-def _is_rejection(error: BaseException) -> bool:
-    """Whether a running server caused this connection failure. redis-py wraps the socket's error, if there is one."""
-    cause = error if isinstance(error, OSError) else error.__context__
-    if isinstance(cause, OSError):
-        return isinstance(cause, (ssl.SSLError, ConnectionResetError, BrokenPipeError))
-    return not isinstance(error, redis.TimeoutError)
 
 
 class Link:
@@ -211,70 +156,105 @@ class Link:
         self.address = address
         self.access = access
         self._answer_seconds_max = answer_seconds_max
+        self._connection: Optional[Connection] = None
         self._is_reserved = False
-        self._connection = self._new()
+        self._is_login_deferred = False
+        self._is_interrupted = False
 
     def ask(self, *words: Word) -> Any:
         """The answer to one command: bytes, numbers and lists of them."""
-        answer = self.ask_each([words])[0]
-        if isinstance(answer, Refusal):
-            raise self._refusal(words, answer)
-        return answer
+        return self.ask_in_turn([words])[0]
 
     def text(self, *words: Word) -> str:
         """The answer as text."""
         answer = self.ask(*words)
         return answer.decode(errors="replace") if isinstance(answer, bytes) else str(answer)
 
-    def ask_each(self, commands: Sequence[Sequence[Word]]) -> List[Any]:
+    def ask_each(self, commands: Sequence[Command]) -> List[Any]:
         """The answers to commands that are sent together. An error is a Refusal in the list. If the node is at
         maxclients, the commands have not run, and are sent again on a reserved connection."""
-        is_new = getattr(self._connection, "_sock") is None
+        is_new = self._connection is None
         try:
-            setup = [NO_EVICT] if is_new and self.access.refuses_eviction else []
-            packed: Any = self._connection.pack_commands([*setup, *commands])
-            self._connection.send_packed_command(packed)
-            return [self._answer() for _ in (*setup, *commands)][len(setup):]
-        except redis.AuthenticationError as error:
-            if getattr(self._connection, "_parser").is_login_deferred:
-                raise WaitingError(f"{self.address} is waiting to join its cluster, and until then accepts only the "
-                                   "logins in its config file") from None
-            raise PasswordError(f"{self.address}: {error}") from None
-        except redis.BusyLoadingError:
-            self.close()
-            raise LoadingError(f"{self.address} is loading its data") from None
-        except Refusal as error:
-            # From signing in: errors of the commands are answers.
-            self.close()
-            if not any(text in str(error) for text in NO_PASSWORD_TEXTS):
-                raise PasswordError(f"{self.address}: {error}") from None
-            self.access = Access(tls=self.access.tls, refuses_eviction=self.access.refuses_eviction)
-        except (redis.RedisError, OSError) as error:
-            self.close()
-            if str(error) != MAXCLIENTS_TEXT or self._is_reserved or not is_new:
-                kind = RejectedError if _is_rejection(error) else NodeError
-                raise kind(self._failure_text(error, is_new)) from None
-            self._is_reserved = True
-        self._connection = self._new()
+            with self.borrow() as connection:
+                return self._exchange(connection, commands)
+        except _FullError:
+            if self._is_reserved or not is_new:
+                raise
+        self._is_reserved = True
         return Link.ask_each(self, commands)
 
-    def _failure_text(self, error: BaseException, is_new: bool) -> str:
+    @contextmanager
+    def borrow(self) -> Iterator[Connection]:
+        """Lends the connection, after connecting and logging in if necessary. An exception closes the connection, because
+        replies may be unread. A failure of the socket or the protocol becomes a NodeError."""
+        is_new = self._connection is None
+        try:
+            yield self._connection or self._connect()
+        except (OSError, ValueError) as error:      # ValueError: another thread has closed the connection
+            self.close()
+            raise self._failure(error, is_new) from None
+        except BaseException:
+            self.close()
+            raise
+
+    def _connect(self) -> Connection:
+        """Opens the connection, and logs in. A server without a password makes this link forget its login."""
+        connection = self._connection = Connection(_open_socket(self.address, self.access.tls, self._answer_seconds_max),
+                                                   RESERVED_MARK if self._is_reserved else b"")
+        if self._is_interrupted:
+            connection.interrupt()
+        self._is_login_deferred = False
+        if self.access.user or self.access.password:
+            answer = self._exchange(connection, [("AUTH", *filter(None, [self.access.user]), self.access.password)])[0]
+            if isinstance(answer, Refusal):
+                if not any(text in str(answer) for text in NO_PASSWORD_TEXTS):
+                    raise PasswordError(f"{self.address}: {answer}")
+                self.access = self.access._replace(user="", password="", variable="")
+        if self.access.refuses_eviction:
+            self._exchange(connection, [NO_EVICT])
+        return connection
+
+    def _exchange(self, connection: Connection, commands: Sequence[Command]) -> List[Any]:
+        """Returns the answers. Checks each before it reads the next, because some errors end the connection."""
+        connection.send(commands)
+        answers = (connection.read_replies(1)[0] for _ in commands)
+        return [self._check(answer) if isinstance(answer, Refusal) else answer for answer in answers]
+
+    def _check(self, refusal: Refusal) -> Any:
+        """Raises the errors that concern the connection or the whole node, and returns any other answer. The connection
+        to a node that waits for its cluster-peers stays open, so that the node can be inspected."""
+        text = str(refusal)
+        if text.startswith(LOGIN_DEFERRED_TEXT):
+            self._is_login_deferred = True
+            return b"OK"
+        if text.startswith("LOADING ") and not text.startswith(WAITING_TEXT):
+            raise LoadingError(f"{self.address} is loading its data")
+        if text.startswith("NOAUTH ") and self._is_login_deferred:
+            raise WaitingError(f"{self.address} is waiting to join its cluster, and until then accepts only the "
+                               "logins in its config file")
+        if text.startswith("NOAUTH "):
+            raise PasswordError(f"{self.address}: {text.removeprefix('NOAUTH ')}")
+        if text.startswith(TLS_REQUIRED_TEXT):
+            raise RejectedError(f"{self.address} rejected the connection: {TLS_ADVICE}")
+        if text == MAXCLIENTS_TEXT:
+            raise _FullError(f"{self.address} does not answer: {text}")
+        return refusal
+
+    def _failure(self, error: Exception, is_new: bool) -> NodeError:
         """Describes a connection failure, with advice if TLS may be the cause. `is_new` means that the server has not
         yet answered on this connection."""
-        cause = error if isinstance(error, OSError) else error.__context__
-        if isinstance(cause, ssl.SSLError):
-            reason = re.sub(r"^\[.*?\] | \(_ssl\.c:\d+\)", "", str(cause)).rstrip(".")
-            if getattr(cause, "verify_code", None) in UNTRUSTED_CODES:
+        if isinstance(error, ssl.SSLError):
+            reason = re.sub(r"^\[.*?\] | \(_ssl\.c:\d+\)", "", str(error)).rstrip(".")
+            if getattr(error, "verify_code", None) in UNTRUSTED_CODES:
                 reason += ". Specify the CA that signed the server's certificate with --cacert FILE"
-            return f"the TLS connection to {self.address} failed: {reason}"
-        if str(error) == TLS_ADVICE:
-            return f"{self.address} rejected the connection: {TLS_ADVICE}"
-        reason = str(error).rpartition(f"{self.address.host}:{self.address.port}. ")[2].rstrip(".")
-        if is_new and self.address.port and not self.access.tls and isinstance(cause, ConnectionResetError):
+            return RejectedError(f"the TLS connection to {self.address} failed: {reason}")
+        reason = "timed out" if isinstance(error, TimeoutError) else getattr(error, "strerror", None) or str(error)
+        if is_new and self.address.port and not self.access.tls and isinstance(error, ConnectionResetError):
             reason += ". If this is a TLS port, add --tls"      # Redis resets a plaintext connection.
-        return f"{self.address} does not answer: {reason}"
+        kind = RejectedError if isinstance(error, (ProtocolError, ConnectionResetError, BrokenPipeError)) else NodeError
+        return kind(f"{self.address} does not answer: {reason}")
 
-    def ask_together(self, commands: Sequence[Sequence[Word]]) -> None:
+    def ask_together(self, commands: Sequence[Command]) -> None:
         """Runs commands as one transaction; each must succeed."""
         answers = self.ask_each([("MULTI",), *commands, ("EXEC",)])
         # If a command is refused before it runs, EXEC has an error as well.
@@ -283,38 +263,32 @@ class Link:
             if isinstance(answer, Refusal):
                 raise self._refusal(words, answer)
 
-    def ask_in_turn(self, commands: Sequence[Sequence[Word]]) -> None:
-        """Runs commands without a transaction; each must succeed."""
-        for words, answer in zip(commands, self.ask_each(commands)):
+    def ask_in_turn(self, commands: Sequence[Command]) -> List[Any]:
+        """Runs commands without a transaction, and returns their answers; each must succeed."""
+        answers = self.ask_each(commands)
+        for words, answer in zip(commands, answers):
             if isinstance(answer, Refusal):
                 raise self._refusal(words, answer)
+        return answers
+
+    def interrupt(self) -> None:
+        """Makes the current request of another thread fail, and all later ones."""
+        self._is_interrupted = True
+        if connection := self._connection:
+            connection.interrupt()
 
     def close(self) -> None:
-        """Ends the connection."""
-        self._connection.disconnect()
+        """Ends the connection. A thread that reads from it gets a NodeError."""
+        connection, self._connection = self._connection, None
+        if connection:
+            connection.close()
 
     def log_in(self, access: Access) -> None:
         """Uses another login from now on."""
         self.close()
         self.access = access
-        self._connection = self._new()
 
-    def _new(self) -> redis.Connection:
-        """Returns a connection that speaks RESP2. It is not open yet."""
-        common: Dict[str, Any] = {"username": self.access.user or None, "password": self.access.password or None,
-                  "socket_timeout": self._answer_seconds_max, "parser_class": _Parser}
-        if redis.VERSION[0] >= 5:
-            common["protocol"] = 2
-        common.update(host=self.address.host, port=self.address.port, socket_connect_timeout=CONNECT_SECONDS_MAX)
-        return _Connection(self.access, self._is_reserved, **common)
-
-    def _answer(self) -> Any:
-        try:
-            return self._connection.read_response()
-        except Refusal as error:
-            return error
-
-    def _refusal(self, words: Sequence[Word], error: Exception) -> NodeError:
+    def _refusal(self, words: Command, error: Exception) -> NodeError:
         # Some commands have a password among their later words, which an unknown command's error repeats.
         command = " ".join(str(word) for word in words[:3])
         return RefusedError(f"{self.address} rejected {command}: {str(error).partition(', with args')[0]}")
@@ -329,23 +303,13 @@ class DatabaseLink(Link):
         super().__init__(address, access, answer_seconds_max)
         self.database = database
         self._is_unsharded = is_unsharded
-        self._is_selected = False
 
-    def ask_each(self, commands: Sequence[Sequence[Word]]) -> List[Any]:
-        """Selects the database on a new connection. No command is sent before that has worked."""
-        if self.database and not self._is_selected:
-            # Other servers refuse or ignore the capability.
-            answer = super().ask_each([CAPA_DATABASES, ("SELECT", self.database)])[1]
-            if isinstance(answer, Refusal):
-                raise self._refusal(("SELECT", self.database), answer)
-        elif self._is_unsharded and not self._is_selected:
-            answer = super().ask_each([CAPA_DATABASES])[0]
-            if isinstance(answer, Refusal):
-                raise self._refusal(CAPA_DATABASES, answer)
-        self._is_selected = True
-        return super().ask_each(commands)
-
-    def close(self) -> None:
-        """Ends the connection."""
-        self._is_selected = False
-        super().close()
+    def _connect(self) -> Connection:
+        """Also selects the database. No command is sent before that has worked."""
+        connection = super()._connect()
+        if self.database or self._is_unsharded:
+            # Other servers refuse or ignore the capability, so only the last answer counts.
+            commands: List[Command] = [CAPA_DATABASES, ("SELECT", self.database)] if self.database else [CAPA_DATABASES]
+            if isinstance(answer := self._exchange(connection, commands)[-1], Refusal):
+                raise self._refusal(commands[-1], answer)
+        return connection

@@ -14,7 +14,8 @@ import time
 from typing import Any, Callable, Dict, List, NamedTuple, Sequence
 
 from ..connection.link import ANSWER_SECONDS_MAX, Link, NodeError, Refusal, RefusedError, Word
-from ..connection.wire import Command, Wire
+from ..connection.resp import Command
+from ..connection.wire import Wire
 
 COUNT_OPTION = "min-replicas-to-write"
 LAG_OPTION = "min-replicas-max-lag"     # 0 turns the other option off
@@ -134,14 +135,14 @@ def _ask_at_once(wire: Wire, link: Link, commands: Sequence[Command]) -> List[An
     # The pipeline is sent only when the WAIT blocks. Valkey 9 stalls at a command of which it has parsed a part before.
     if isinstance(client, Refusal) or not _wait_for_client(link, client, lambda row: "b" in row["flags"]):
         raise NodeError(f"{link.address} rejected CLIENT ID or WAIT, which the migration requires")
-    begin = wire.sent_bytes
+    begin = wire.connection.sent_bytes
     wire.send(commands)
 
     def has_arrived(row: Dict[str, str]) -> bool:
         # Later servers parse ahead, which empties the query buffer. They count the bytes that they have read.
-        return int(row.get("tot-net-in") or begin + int(row["qbuf"])) >= wire.sent_bytes
+        return int(row.get("tot-net-in") or begin + int(row["qbuf"])) >= wire.connection.sent_bytes
     if not _wait_for_client(link, client, has_arrived):
-        raise NodeError(f"{link.address} did not accept a batch of {wire.sent_bytes - begin:,} bytes: check its "
+        raise NodeError(f"{link.address} did not accept a batch of {wire.connection.sent_bytes - begin:,} bytes: check its "
                         "client-query-buffer-limit")
     link.ask("CLIENT", "UNBLOCK", client)
     return wire.receive(1 + len(commands))[1:]

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Any, Iterator, List, NamedTuple, Optional, Sequence
 
 from ..connection.link import Refusal, Word
-from ..connection.wire import Command, Wire
+from ..connection.resp import Command
+from ..connection.wire import Wire
 
 PAGE_ELEMENTS = 1000        # a larger collection is read in pages, so that the server's clients need not wait
 PAGE_BYTES = 1 << 18        # the same for a string
@@ -35,7 +36,7 @@ def read_fingerprints(wire: Wire, keys: Sequence[bytes], reads_large: bool,
                       reads_expiry: bool = True) -> List[Fingerprint]:
     """Reads keys in three round trips, and then each large one. A key that changes meanwhile gets any fingerprint.
     Without `reads_expiry`, the fingerprint shows only whether the key has a TTL: Redis 6.2 lacks PEXPIRETIME."""
-    heads = wire.ask_all([(name, key) for key in keys for name in (b"TYPE", b"PEXPIRETIME" if reads_expiry else b"PTTL")])
+    heads = wire.ask_in_turn([(name, key) for key in keys for name in (b"TYPE", b"PEXPIRETIME" if reads_expiry else b"PTTL")])
     lengths = _ask(wire, [(LENGTH_COMMANDS.get(kind, "EXISTS"), key) for key, kind in zip(keys, heads[::2])])
     found = [Fingerprint(TARN_KINDS.get(kind, kind), expiry if reads_expiry else min(expiry, 0), length or 0, None)
              for kind, expiry, length in zip(heads[::2], heads[1::2], lengths)]
@@ -55,7 +56,7 @@ def _ask(wire: Wire, commands: Sequence[Command]) -> List[Any]:
     replies = wire.ask_each(commands)
     for at, reply in enumerate(replies):
         if isinstance(reply, Refusal):
-            replies[at] = None if str(reply).startswith(("WRONGTYPE", "ERR no such key")) else wire.ask(*commands[at])
+            replies[at] = None if str(reply).startswith(("WRONGTYPE", "no such key")) else wire.ask(*commands[at])
     return replies
 
 

@@ -11,7 +11,8 @@ import time
 from typing import Any, Dict, List
 
 from ..connection.link import NodeError, Refusal
-from ..connection.wire import Command, Wire
+from ..connection.resp import Command
+from ..connection.wire import Wire
 from ..model.fence import close_blocked_clients, write_through
 from ..model.node import Node, printable, read_libraries
 from .copier import Copier, TryAgain
@@ -95,7 +96,7 @@ class KeyCopier(Copier):
         """Copies or deletes keys. A key that changes between DUMP and PEXPIRETIME is due again anyway."""
         source = self.source.wire(batch.node, batch.database)
         for part in self.target.route(batch):
-            replies = source.ask_all([(name, key) for key in part.keys for name in (b"DUMP", b"PEXPIRETIME")])
+            replies = source.ask_in_turn([(name, key) for key in part.keys for name in (b"DUMP", b"PEXPIRETIME")])
             commands: List[Command] = [
                 ("UNLINK", key) if payload is None or expiry == NO_KEY else
                 ("RESTORE", key, max(expiry, 0), payload, b"REPLACE", b"ABSTTL")

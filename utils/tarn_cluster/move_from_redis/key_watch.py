@@ -39,7 +39,7 @@ class KeyWatch:
         self._wire.ask("REPLCONF", "ip-address", self._name, "rdb-filter-only", "functions")
         offset = int(self._wire.ask("PSYNC", "?", -1).split()[2])
         self._wire.skip_file()
-        self._wire.read_bytes = offset
+        self._wire.connection.read_bytes = offset
         self._wire.set_timeout(None)
         threading.Thread(target=self._read, args=(places,), daemon=True).start()
 
@@ -67,7 +67,7 @@ class KeyWatch:
         database = 0
         try:
             while True:
-                self._wire.send([("REPLCONF", "ACK", self._wire.read_bytes)])
+                self._wire.send([("REPLCONF", "ACK", self._wire.connection.read_bytes)])
                 for name, *words in self._wire.read_arrived():
                     if name.lower() == b"select":
                         database = int(words[0])

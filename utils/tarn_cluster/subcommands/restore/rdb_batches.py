@@ -10,7 +10,7 @@ import threading
 from typing import List, NamedTuple, Optional, Sequence
 
 from ...connection.link import NodeError
-from ...connection.wire import encode
+from ...connection.resp import encode
 
 PIPE_BYTES = 1 << 20
 

@@ -12,7 +12,7 @@ from typing import Callable, Dict, List, NamedTuple, Optional, Sequence, Tuple
 
 from ...connection.cancellation import Stopped
 from ...connection.link import Address, NodeError, Refusal
-from ...connection.wire import READ_BYTES, Wire
+from ...connection.wire import Wire
 from ...model.cluster import Cluster
 from ...model.database_set import is_sharded
 from ...model.node import count_text, printable
@@ -39,12 +39,10 @@ class BatchWire(Wire):
         """Sends a batch, and returns the replies. Each is one line."""
         self.select(batch.database)
         pieces, missing = [], batch.size
-        with self._naming_the_node():
-            self._socket.sendall(batch.content)
+        with self.borrow() as connection:
+            connection.send_encoded(batch.content)
             while missing > 0:
-                pieces.append(self._stream.read1(READ_BYTES))
-                if not pieces[-1]:
-                    raise ValueError("the connection was closed")
+                pieces.append(connection.read_some())
                 missing -= pieces[-1].count(b"\n")
         return b"".join(pieces)
 

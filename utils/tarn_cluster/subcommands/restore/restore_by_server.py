@@ -13,7 +13,7 @@ from contextlib import closing
 from typing import Collection, Dict, Iterable, List, Mapping, Optional, Sequence, Set, Tuple
 
 from ...connection.link import Address, Link, NodeError, Refusal, Word
-from ...connection.wire import encode
+from ...connection.resp import encode
 from ...model.database_set import is_sharded
 from ...model.index_info import creation_of, read_indexes
 from ...model.node import count_text, database_keys, parse_info
