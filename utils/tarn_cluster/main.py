@@ -34,8 +34,8 @@ GROUPS = {
     },
     "Create and resize": {
         "create": ("topology.options", "create a cluster from empty nodes"),
-        "add": ("topology.options", "add a node and migrate its share of the slots to it"),
-        "remove": ("topology.options", "drain a node and remove it from the cluster"),
+        "add": ("topology.options", "add a shard and migrate its share of the slots to it, or add a replica"),
+        "remove": ("topology.options", "remove a node or a whole shard, after migrating its slots"),
         "drain": ("topology.options", "migrate all slots of a primary to the other primaries"),
         "rebalance": ("topology.options", "balance the primaries, migrating as little data as possible"),
         "reshard": ("topology.options", "migrate slots from one primary to another"),
@@ -53,7 +53,7 @@ GROUPS = {
                                      "across shards, hosts and zones"),
         "replace": ("topology.options", "replace a permanently failed node with a new node"),
         "recover": ("recover.recovery", "restore service after nodes are permanently lost: regain the majority, promote the "
-                                        "best copy of each shard, and restore the write quorum"),
+                                        "best copy of each shard, and lower write-quorum if necessary"),
         "site": ("site.options", "add, inspect, switch to or promote a standby site"),
     },
 }

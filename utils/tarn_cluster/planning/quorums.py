@@ -35,12 +35,13 @@ def removal_warnings(cluster: Cluster, leaving: Node) -> List[str]:
                                   _minimum_of(shard[0], {}))] + _unread_notes(shards)
 
 
-def failover_warnings(cluster: Cluster, leaving: Node) -> List[str]:
-    """Warns if removing the node leaves too few nodes to elect a primary."""
-    running = [node.id for node in cluster.nodes.values() if not node.failed and not node.is_standby]
-    if not cluster.is_tarn or leaving.id not in running or len(running) != VOTERS_LEAST:
+def failover_warnings(cluster: Cluster, leaving: Sequence[Node]) -> List[str]:
+    """Warns if removing the nodes leaves too few nodes to elect a primary."""
+    running = {node.id for node in cluster.nodes.values() if not node.failed and not node.is_standby}
+    remaining = len(running - {node.id for node in leaving})
+    if not cluster.is_tarn or not remaining < VOTERS_LEAST <= len(running):
         return []
-    return [f"Warning: {len(running) - 1} running nodes will remain, but automatic failover requires {VOTERS_LEAST}."]
+    return [f"Warning: {count_text(remaining, 'running node')} will remain, but automatic failover requires {VOTERS_LEAST}."]
 
 
 def option_warnings(cluster: Cluster, options: Mapping[str, str]) -> List[str]:

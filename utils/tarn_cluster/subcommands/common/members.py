@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import math
 import time
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from functools import partial
-from typing import Callable, Container, Dict, Iterable, List, Optional, Sequence, Tuple
+from typing import Callable, Container, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple
 
 from ...connection.link import Access, Address, Link, LoadingError, NodeError, Refusal, ip_address, require_tcp
 from ...connection.suggestion import suggest
@@ -326,12 +327,14 @@ def refuse_stray_keys(cluster: Cluster, node: Node) -> None:
     if not cluster.is_tarn or node.problem or node.primary_id or not node.keys:
         return
     unassigned = set(range(SLOTS)).difference(*(other.slots for other in cluster.nodes.values()))
-    deadline = time.monotonic() + CLEANUP_SECONDS
+    fewest, deadline = math.inf, 0.0
     with closing(Link(node.address, cluster.access)) as link:
         if unassigned and any(link.ask_each([("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in unassigned])):
             return
         while keys := _keys_as_primary(link):
-            if time.monotonic() > deadline:
+            if keys < fewest:       # A large shard takes long to delete the keys that it has sent.
+                fewest, deadline = keys, time.monotonic() + CLEANUP_SECONDS
+            elif time.monotonic() > deadline:
                 raise NodeError(f"{node.address} stays in the cluster, because it has {count_text(keys, 'stray key')} in "
                                 "slots of other nodes. Return stray keys to their owners with `redis-cli --cluster fix "
                                 f"{node.address} --cluster-search-multiple-owners`, and repeat this command. For "
@@ -345,21 +348,36 @@ def _keys_as_primary(link: Link) -> int:
     return sum(database_keys(info).values()) if info.get("role") == "master" else 0
 
 
-def forget(cluster: Cluster, old: Node, resets: bool = True) -> None:
-    """Takes a node out of the cluster. With `resets`, a running node is alone and empty afterwards."""
+def forget(cluster: Cluster, *old: Node, resets: bool = True) -> None:
+    """Takes nodes out of the cluster, atomically in Tarn. With `resets`, each running one is alone and empty afterwards."""
+    commands = [("CLUSTER", "FORGET", node.id) for node in old]
     for node in cluster.nodes.values():
-        if node.id == old.id or node.failed:
+        if node.failed or any(node.id == other.id for other in old):
             continue
-        link = cluster.link(node)
-        answer = link.ask_each([("CLUSTER", "FORGET", old.id)])[0]
-        link.close()
-        if isinstance(answer, Refusal) and "Unknown node" not in str(answer):
-            raise NodeError(f"{node.address} rejected CLUSTER FORGET for {old.address}: {answer}")
-    if resets and not old.problem:
-        link = cluster.link(old)
-        # With a new ID it can join again at once: the others refuse the old one for a minute.
-        link.ask("CLUSTER", "RESET", "HARD")
-        link.close()
+        with closing(cluster.link(node)) as link:
+            if node.is_tarn and len(old) > 1:
+                link.ask_together(commands)
+                continue
+            for other, answer in zip(old, link.ask_each(commands)):
+                if isinstance(answer, Refusal) and "Unknown node" not in str(answer):
+                    raise NodeError(f"{node.address} rejected CLUSTER FORGET for {other.address}: {answer}")
+    for node in old:
+        if resets and not node.problem:
+            # With a new ID it can join again at once: the others refuse the old one for a minute.
+            with closing(cluster.link(node)) as link:
+                link.ask("CLUSTER", "RESET", "HARD")
+
+
+def set_temporarily(link: Link, options: Mapping[str, str], restore: ExitStack) -> None:
+    """Sets those of the options that the node has, until `restore` is closed. Closes the link."""
+    def reset(name: bytes, previous: bytes) -> None:
+        with closing(link), suppress(NodeError):    # A restart restores the option, too.
+            link.ask("CONFIG", "SET", name, previous)
+    with closing(link):
+        for name, value in options.items():
+            if pair := link.ask("CONFIG", "GET", name):
+                restore.callback(reset, *pair)
+                link.ask("CONFIG", "SET", name, value)
 
 
 def _state(link: Link) -> str:

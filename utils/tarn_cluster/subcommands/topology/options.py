@@ -1,4 +1,4 @@
-"""The command lines of the subcommands in verbs.py."""
+"""The command lines of the subcommands in verbs.py and removal.py."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from ...model.database_set import parse_databases
 from ...model.node import parse_slots
 from ..common.arguments import add_node_options, connect, parse_count
 from ..common.screen import new_console
+from .removal import RemovalRun
 from .verbs import TopologyRun
 
 SIZES = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40}
@@ -99,6 +100,10 @@ def add_options(parser: Parser, verb: str) -> None:
                             help="migrate slots key by key with MIGRATE, even if the nodes support atomic slot migration")
     if verb in ("drain", "remove", "replace"):
         parser.add_argument("name", type=checked(parse_name), metavar="NODE")
+    if verb == "remove":
+        parser.add_argument("--shard", action="store_true",
+                            help="remove all nodes of the shard that NODE belongs to, after migrating its slots to the other "
+                                 "shards; with --force, even if fewer than three nodes remain")
     if verb == "replace":
         parser.add_argument("address", type=checked(parse_endpoint), metavar="ADDRESS")
     if add_own := {"create": _add_create, "add": _add_add, "reshard": _add_reshard, "rebalance": _add_rebalance}.get(verb):
@@ -113,4 +118,5 @@ def execute(parser: Parser, args: argparse.Namespace) -> int:
     if args.verb == "create":
         args.node = args.address[0]
     access = connect(parser, args)
-    return int(getattr(TopologyRun(args, new_console(), access), args.verb)())
+    kind = RemovalRun if args.verb == "remove" else TopologyRun
+    return int(getattr(kind(args, new_console(), access), args.verb)())

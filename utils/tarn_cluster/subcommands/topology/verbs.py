@@ -12,7 +12,7 @@ from ...connection.link import Access, Address, NodeError
 from ...model.cluster import Cluster, read_bytes, read_cluster, slot_load
 from ...model.database_set import databases_text
 from ...model.effort import amount_of, measure_echo, plan_text
-from ...model.node import FORMER_COUNT, Node, Place, count_text, named, slot_ranges
+from ...model.node import Node, Place, count_text, named, slot_ranges
 from ...model.settings import read_settings
 from ...model.sites import status_lines as site_lines
 from ...model.slots import ANCHOR, SLOTS, Move
@@ -27,8 +27,8 @@ from ...planning.reassignment import shard_for
 from ..common import heal
 from ..common.atomic_move import AtomicMover, running_moves, why_not_atomic
 from ..common.joiner import Joiner
-from ..common.members import (choose_sharded, create, forget, is_begun, new_nodes, read_after_election, refuse_stray_keys,
-                              replicate, set_sharded, settle, slots_of, wait_for_copies, wait_for_standby)
+from ..common.members import (choose_sharded, create, forget, is_begun, new_nodes, read_after_election, replicate, set_sharded,
+                              settle, slots_of, wait_for_copies, wait_for_standby)
 from ..common.move import Mover
 from ..common.run import Run
 from ..common.screen import show_moves, show_status, watch
@@ -110,7 +110,18 @@ class TopologyRun(Run):
         if node.primary_id:
             self.say(f"{node.address} is a replica: it has no slots. There is nothing to drain.")
             return 0
-        return self._drain(cluster, self._primary(cluster, self.args.name)) or 0
+        node = self._primary(cluster, self.args.name)
+        moves = self._plan_drain(cluster, node)
+        if not moves and not self._begun and not self._places:
+            self.say("No slots need to be migrated.")
+            return 0
+        if not self._agreed_on(cluster, moves):
+            return 0
+        code = self._carry_out(cluster, moves)
+        if not self.read_nodes().nodes[node.id].slots:
+            # They would all follow to one new owner.
+            self._place_anew(list(self._places), node)
+        return code
 
     # ---- nodes ----
 
@@ -258,47 +269,20 @@ class TopologyRun(Run):
         """Warns if a future replica is too small for the data of its primary."""
         capacity_plans.announce(capacity_plans.copy_shortages(primary, node), self.say)
 
-    def remove(self) -> int:
-        """Drains a node and takes it out of the cluster, unless stray keys remain on it."""
-        cluster = self._read_to_move()
-        node = cluster.find(self.args.name, prefers_lost=True)
-        if node.is_loading:
-            raise NodeError(f"{node.address} is loading its data: wait for it, or stop it")
-        if node.failed and node.slots:
-            raise NodeError(f"{node.address} has failed and owns slots. If it is permanently lost, run: "
-                            + cluster.suggest(*(["recover"] if cluster.is_tarn else ["replace", str(node.address), "HOST:PORT"])))
-        self.say(f"{node.address} leaves the cluster" + (", and its data is deleted." if not node.failed
-                                                          else "."))
-        for line in (*quorums.removal_warnings(cluster, node), *quorums.failover_warnings(cluster, node)):
-            self.say(line)
-        if node.slots and node.number("tarn_undo_reach_seconds") or node.number(FORMER_COUNT):
-            self.say("History that only this node retains will no longer be available for point-in-time recovery.")
-        if node.slots or any(move.source == node.id for move in self._begun):
-            code = self._drain(cluster, node)
-            if code is None or self.read_nodes().nodes[node.id].slots:
-                return code or 0
-        else:
-            self._places = reassignment.place_replicas(cluster, [], node)
-            self._announce_roles(cluster, [])
-            if not agreed(self.args):
-                return 0
-        cluster = self.read_nodes()
-        refuse_stray_keys(cluster, cluster.nodes[node.id])
-        self._place_anew([copy.id for copy in cluster.nodes.values() if copy.primary_id == node.id], node)
-        forget(cluster, cluster.nodes[node.id])
-        self.say(f"{node.address} is no longer in the cluster.")
-        self.say(f"Stop it {'if it is still running' if node.failed else 'unless you need it elsewhere'}, because later "
-                 "changes to users do not reach it.")
-        return 0
-
     def replace(self) -> int:
         """Puts a new node in the place of one that is gone for good."""
         cluster = self._read_to_move()
         old = cluster.find(self.args.name, prefers_lost=True)
         if old.is_loading:
             raise NodeError(f"cannot replace {old.address}: it is loading its data")
+        if not old.problem and old.peers_state:
+            raise NodeError(f"{old.address} is still running. To replace a node in cluster-peers, stop it, and start the new "
+                            "node under the same name with an empty data directory")
         if not old.problem:
-            raise NodeError(f"{old.address} is still running: add the new node, then remove this one")
+            steps = [cluster.suggest("add", self.args.address, "--as-replica-of", cluster.nodes.get(old.primary_id, old).address),
+                     *[f"# Once {self.args.address} is in sync, send it CLUSTER FAILOVER."] * (not old.primary_id),
+                     cluster.suggest("remove", old.address)]
+            raise NodeError("\n    ".join([f"{old.address} is still running. To replace a running node:", *steps]))
         if not old.flags & {"fail", "fail?"} and not old.successor_id:
             raise NodeError(f"{old.problem.rstrip('.')}. However, the other nodes can still reach it. If it is "
                             "permanently lost, wait until they mark it as failed")
@@ -407,30 +391,21 @@ class TopologyRun(Run):
             raise NodeError(f"{node.address} is in the standby site: specify a primary in {cluster.sites.home}")
         return node
 
-    def _drain(self, cluster: Cluster, node: Node) -> int | None:
-        """Moves the node's slots away, and returns the exit code. None: the user has not agreed."""
+    def _plan_drain(self, cluster: Cluster, node: Node, places_replicas: bool = True) -> List[Move]:
+        """Returns the migrations that empty a primary, and chooses new shards for its replicas."""
         holders = cluster.holders({})
-        if len(holders) < 2:
-            raise NodeError(f"there is no other primary to take the slots of {node.address}")
+        if not any(holder.share for name, holder in holders.items() if name != node.id):
+            raise NodeError(f"there is no other primary to take the slots of {node.address}, and the last shard cannot "
+                            "be removed or drained. Add a shard first")
         away = [slot for slot in node.importing if cluster.owners[slot] not in ("", node.id)]
         if away:
             raise NodeError(f"{node.address} has keys of slots that it was importing from a failed node: "
                             f"{slot_ranges(away)}. Restart or replace the failed node first")
-        copies = [copy.id for copy in cluster.nodes.values() if copy.primary_id == node.id]
-        if copies:
-            self.say("The node's replicas are reassigned to the shards that need them most.")
         moves = plan.drain(sharding_choice.targets(cluster, holders, node.id), node.id, cluster.keys)
-        if not moves and not self._begun and not copies:
-            self.say("No slots need to be migrated.")
-            return 0
-        self._places = reassignment.place_replicas(cluster, moves, node)
-        if not self._agreed_on(cluster, moves, node if self.args.verb == "remove" else None):
-            return None
-        code = self._carry_out(cluster, moves)
-        if not self.read_nodes().nodes[node.id].slots:
-            # They would all follow to one new owner.
-            self._place_anew(copies, node)
-        return code
+        self._places = reassignment.place_replicas(cluster, moves, node) if places_replicas else {}
+        if self._places:
+            self.say("The node's replicas are reassigned to the shards that need them most.")
+        return moves
 
     def _place_anew(self, copies: Sequence[str], leaving: Node) -> None:
         """Gives replicas, by their IDs, their planned primaries. If the cluster has changed, chooses and warns again."""
