@@ -75,13 +75,6 @@ def read(cluster: Cluster) -> Optional[List[Script]]:
     return sorted(latest.values(), key=lambda script: (not script.last_failure_ms, script)) if replies else None
 
 
-def reset(cluster: Cluster) -> None:
-    """Makes the nodes forget all scripts. Unreachable nodes learn of the reset when they return."""
-    for node in recording_nodes(cluster):
-        with closing(cluster.link(node)) as link:
-            link.ask("CLUSTER", "UNSAFE-SCRIPTS", "RESET")
-
-
 def report(cluster: Cluster, scripts: Sequence[Script]) -> List[str]:
     """The output of `tarn-cluster scripts`."""
     at_risk = [script for script in scripts if script.at_risk]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import json
 import sys
+from contextlib import closing
 
 from ...command_line import Parser, add_plan_options, agreed
 from ...connection.link import NodeError
@@ -108,7 +109,9 @@ class StatusRun(Run):
             self.say("The cluster forgets all unsafe scripts until they run again. If the balancer is waiting because of "
                      "them, it can then migrate slots.")
             if agreed(self.args):
-                unsafe_scripts.reset(cluster)
+                for node in unsafe_scripts.recording_nodes(cluster):    # Unreachable nodes learn of it when they return.
+                    with closing(cluster.link(node)) as link:
+                        link.ask("CLUSTER", "UNSAFE-SCRIPTS", "RESET")
             return 0
         scripts = unsafe_scripts.read(cluster)
         if scripts is None:
