@@ -42,6 +42,7 @@ include src/core/replication/sources.am
 include src/core/undo/sources.am
 include src/core/cluster/raft/sources.am
 include src/core/cluster/map/sources.am
+include src/core/health/sources.am
 include src/core/cluster/member/sources.am
 include src/core/moves/sources.am
 include src/core/forwarding/sources.am
@@ -92,6 +93,7 @@ include tests/unit/core/snapshot/tests.am
 include tests/unit/core/execute/tests.am
 include tests/unit/core/replication/tests.am
 include tests/unit/core/undo/tests.am
+include tests/unit/core/health/tests.am
 include tests/unit/core/cluster/raft/tests.am
 include tests/unit/core/cluster/map/tests.am
 include tests/unit/core/cluster/member/tests.am
@@ -222,6 +224,7 @@ nobase_dist_doc_DATA = \
 	src/core/forwarding/README.md src/node/dial/README.md src/node/forwarding/README.md \
 	src/core/moves/README.md src/core/oplog/README.md src/core/replication/README.md \
 	src/core/search/README.md src/core/snapshot/README.md src/core/store/README.md src/core/undo/README.md \
+	src/core/health/README.md \
 	src/core/store/usage/README.md \
 	src/core/commands/long_read/README.md src/core/store/compaction/README.md src/core/store/compression/README.md \
 	src/core/store/adaptive/README.md src/core/store/cold/README.md src/core/store/json/README.md \

@@ -21,20 +21,11 @@ HEALTHY = {
     "tarn_clock_seconds": "1+60",
     "tarn_workers": "4+0",
     "redis_uptime_in_seconds": "90000+60",
-    'tarn_certificate_expires_in_seconds{use="server"}': "2000000-60",
-    'tarn_worker_silent_seconds{worker="0"}': "1+0",
-    "redis_connected_clients": "800+0",
-    "redis_config_maxclients": "1000+0",
     "redis_rejected_connections_total": "5+0",
     'tarn_wait_seconds_sum{cause="log"}': "0+1",
     'tarn_wait_seconds_count{cause="log"}': "0+1000",
     "tarn_hot_key_share": "0.9+0",
     "tarn_hot_key_commands_per_second": "100+0",
-    "redis_memory_used_bytes": "1000+0",
-    "redis_mem_not_counted_for_eviction_bytes": "50+0",
-    "redis_memory_max_bytes": "0+0",
-    "tarn_memory_limit_bytes": "2000+0",
-    "tarn_memory_limit_used_bytes": "1400+0",
     'redis_instance_info{maxmemory_policy="noeviction"}': "1+0",
     "redis_rdb_last_bgsave_status": "1+0",
     "redis_aof_last_bgrewrite_status": "1+0",
@@ -44,16 +35,7 @@ HEALTHY = {
     "tarn_files_missing": "0+0",
     "tarn_file_losses_total": "1+0",
     "redis_start_time_seconds": "1+0x30 2 3 4+0",
-    "tarn_shard_write_quorum_lowered_from": "2+0",
-    "redis_connected_slaves": "0+0",
-    "tarn_disk_log_bytes": "250+0",
-    "tarn_disk_max_bytes": "500+0",
-    "tarn_disk_size_bytes": "1000+0",
-    "tarn_disk_free_bytes": "200+0",
     "tarn_disk_full_in_seconds": "90000+0",
-    'tarn_replica_lag_seconds{slave_state="online"}': "1+0",
-    "redis_master_link_up": "1+0",
-    "redis_master_sync_in_progress": "0+0",
     "tarn_quorum_timeouts_total": "5+0",
     "tarn_divergences_total": "1+0",
     "tarn_digest_differences_total": "5+0",
@@ -62,37 +44,31 @@ HEALTHY = {
     "redis_cluster_slots_assigned": "16000+0",
     'tarn_cluster_weaknesses{kind="single_copy"}': "0+0",
     'tarn_cluster_weaknesses{kind="users_differ"}': "1+0",     # of another node
+    'tarn_cluster_weaknesses{kind="one_host"}': "1+0",
+    'tarn_health{kind="one_host",severity="note"}': "1+0",
     "tarn_cluster_config_differs": "0+0",
     'tarn_slots_moving{direction="out"}': "0+0",
     "tarn_shard_slots": "5000+0",
     'tarn_cluster_weaknesses{kind="home_unreachable"}': "0+0",
     "tarn_site_promotable": "1+0",
-    "tarn_site_lag_seconds": "1+0",
     "tarn_cluster_script_failures_total": "5+0",
     "tarn_forward_timeouts_total": "5+0",
-    "tarn_prepared_transaction_age_seconds": "1+0",
 }
-# What such a node has with values on disk. Its memory is always full.
+# What such a node has with values on disk.
 COLD = {
     **HEALTHY,
-    "redis_memory_max_bytes": "1000+0",
-    "tarn_cold_enabled": "1+0",
-    'tarn_cold_status{status="ok"}': "1+0",
-    "tarn_cold_bytes": "8000+0",
-    "tarn_cold_share_bytes": "10000+0",
     "tarn_cold_timed_reads_total": "0+1000",
     "tarn_cold_read_seconds_total": "0+5",
     "tarn_cold_read_errors_total": "5+0",
     "tarn_cold_write_errors_total": "5+0",
 }
-# A replica of a session store that is just full, and that once evicted keys.
+# A session store that once evicted keys.
 SESSIONS = {
-    **{name.replace('"noeviction"', '"volatile-lru",role="slave"'): values for name, values in HEALTHY.items()},
-    "redis_memory_max_bytes": "950+0",
+    **{name.replace('"noeviction"', '"volatile-lru"'): values for name, values in HEALTHY.items()},
     "redis_evicted_keys_total": "5+0",
 }
-# A standby node that is cut off has these symptoms, which must not raise alerts of their own.
-CUT_OFF = {**HEALTHY, "redis_cluster_state": "0+0", "redis_master_link_up": "0+0", "tarn_site_lag_seconds": "0+60"}
+# A standby node that is cut off has this symptom, which must not raise an alert of its own.
+CUT_OFF = {**HEALTHY, "redis_cluster_state": "0+0"}
 # For each alert, the one series that differs.
 TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnDown": ("up", "0+0"),
@@ -100,20 +76,11 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnRestarting": ("redis_start_time_seconds", "1+60"),
     "TarnFilesMissing": ("tarn_files_missing", "1+0"),
     "TarnFilesDeleted": ("tarn_file_losses_total", "1+1"),
-    "TarnQuorumLowered": ("redis_connected_slaves", "1+0"),
-    "TarnCertificateExpiring": ('tarn_certificate_expires_in_seconds{use="server"}', "1000000-60"),
     "TarnClockSkew": ("tarn_clock_seconds", "40+60"),
-    "TarnWorkerStuck": ('tarn_worker_silent_seconds{worker="0"}', "0+60"),
-    "TarnClientsNearLimit": ("redis_connected_clients", "950+0"),
     "TarnConnectionsRejected": ("redis_rejected_connections_total", "5+1"),
     "TarnCommandsWaiting": ('tarn_wait_seconds_count{cause="log"}', "0+2"),
     "TarnHotKey": ("tarn_hot_key_commands_per_second", "50000+0"),
-    "TarnMemoryNearLimit": ("redis_memory_max_bytes", "1000+0"),
     "TarnVolatileEviction": ("redis_evicted_keys_total", "5+1"),
-    "TarnReplicaTooSmall": ("redis_memory_max_bytes", "800+0"),
-    "TarnContainerMemory": ("tarn_memory_limit_used_bytes", "1600+0"),
-    "TarnColdKeysFillMemory": ('tarn_cold_status{status="memory_full"}', "1+0"),
-    "TarnColdNearLimit": ("tarn_cold_bytes", "9500+0"),
     "TarnColdReadsSlow": ("tarn_cold_read_seconds_total", "0+30"),
     "TarnColdReadsFailing": ("tarn_cold_read_errors_total", "5+1"),
     "TarnColdWritesFailing": ("tarn_cold_write_errors_total", "5+1"),
@@ -121,11 +88,7 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnBackupOverdue": ("tarn_backup_due_timestamp_seconds", "600+0"),
     "TarnLogFailing": ("tarn_log_failures_total", "5+1"),
     "TarnWritesRefused": ("tarn_log_is_at_max", "1+0"),
-    "TarnLogNearLimit": ("tarn_disk_log_bytes", "400+0"),
-    "TarnDiskLow": ("tarn_disk_free_bytes", "50+0"),
     "TarnDiskFullSoon": ("tarn_disk_full_in_seconds", "9000-60"),
-    "TarnReplicaLagging": ('tarn_replica_lag_seconds{slave_state="online"}', "0+1"),
-    "TarnReplicaLinkDown": ("redis_master_link_up", "0+0"),
     "TarnQuorumTimeouts": ("tarn_quorum_timeouts_total", "5+1"),
     "TarnDivergence": ("redis_uptime_in_seconds", "0+30"),
     "TarnCopiesDiffer": ("tarn_digest_differences_total", "5+1"),
@@ -138,10 +101,18 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnSiteNotPromotable": ("tarn_site_promotable", "0+0"),
     "TarnRescueSnapshot": ("tarn_rescue_snapshots", "1+0"),
     "TarnRescueFailing": ("tarn_rescue_failing", "1+0"),
-    "TarnSiteLagging": ("tarn_site_lag_seconds", "0+1"),
     "TarnForwardingFails": ("tarn_forward_timeouts_total", "5+1"),
-    "TarnTransactionStuck": ("tarn_prepared_transaction_age_seconds", "0+60"),
 }
+# For each alert of the health rules, one of its codes. tests/unit/core/health tests their thresholds.
+RULES = {
+    "TarnCertificateExpiring": "certificate_expiring", "TarnWorkerStuck": "worker_stuck", "TarnClientsNearLimit": "clients_near_limit",
+    "TarnMemoryNearLimit": "memory_low", "TarnReplicaTooSmall": "replica_too_small", "TarnContainerMemory": "container_unguarded",
+    "TarnColdKeysFillMemory": "cold_keys_fill_memory", "TarnColdNearLimit": "cold_low", "TarnLogNearLimit": "log_near_limit",
+    "TarnDiskLow": "disk_space", "TarnReplicaLagging": "replica_lagging", "TarnReplicaLinkDown": "replica_disconnected",
+    "TarnQuorumLowered": "quorum_lowered", "TarnSiteLagging": "standby_lagging", "TarnTransactionStuck": "transaction_stuck",
+    "TarnHealthWarning": "no_successor",
+}
+TROUBLES.update({alert: (f'tarn_health{{kind="{code}"}}', "1+0") for alert, code in RULES.items()})
 
 
 def read(path: str) -> str:
@@ -176,17 +147,20 @@ class Documents(unittest.TestCase):
         rows = "".join(re.findall(r"(?m)^\| `Tarn[^|]*", read(os.path.join(TOP, "docs", "operations.md"))))
         self.assertCountEqual(re.findall(r"Tarn\w+", rows), re.findall(r"- alert: (\w+)", read(ALERTS)))
 
+    def test_each_alert_that_a_health_rule_names_exists(self) -> None:
+        rows = re.findall(r"(?m)^\| `\w+` \| (critical|warning|note) \|.*\| (\w*) \|$", read(MANUAL))
+        self.assertGreater(len(rows), len(RULES))
+        named = {alert for severity, alert in rows if alert or severity != "note"}
+        self.assertEqual(named - set(re.findall(r"- alert: (\w+)", read(ALERTS))), set())
+
     def test_promtool_accepts_the_rules(self) -> None:
         self.assertEqual(promtool("check", "rules", ALERTS), "")
 
     def test_each_alert_fires_for_its_trouble_and_for_no_other(self) -> None:
         self.assertEqual({*TROUBLES, "TarnBackupMissing"}, set(re.findall(r"- alert: (\w+)", read(ALERTS))))
         series = series_of("healthy", HEALTHY)
-        series += series_of("guarded", {**HEALTHY, "redis_memory_max_bytes": "1500+0",
-                                        "tarn_memory_limit_used_bytes": "1700+0"})
         series += series_of("cold", COLD)
         cache = {name.replace("noeviction", "allkeys-lru"): values for name, values in COLD.items()}
-        series += series_of("full cache", {**cache, "tarn_cold_bytes": "10000+0"})
         for job, successor in (("moved", {'up{job="moved"}': "_x40 1+0"}),
                                ("removed", {'up{job="removed"}': "1+0", 'redis_cluster_known_nodes{job="removed"}': "1+0"})):
             series += series_of("old", {f'{name}{{job="{job}"}}': "1+0x30 _" for name in ("up", "tarn_workers")})
@@ -197,7 +171,7 @@ class Documents(unittest.TestCase):
         series += series_of("evicting cache", {**cache, "redis_evicted_keys_total": "5+1"})
         for alert, (name, values) in TROUBLES.items():
             usual = (COLD if "Cold" in alert else CUT_OFF if "HomeSite" in alert
-                     else SESSIONS if alert in ("TarnVolatileEviction", "TarnReplicaTooSmall") else HEALTHY)
+                     else SESSIONS if alert == "TarnVolatileEviction" else HEALTHY)
             series += series_of(alert, {**usual, name: values})
         firing = {"expr": 'count by (alertname, instance) (ALERTS{alertstate="firing"})', "eval_time": f"{MINUTES}m",
                   "exp_samples": [{"labels": f'{{alertname="{alert}",instance="{alert}"}}', "value": 1}

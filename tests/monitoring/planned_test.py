@@ -33,7 +33,7 @@ SCRAPE_MS = 500
 KEYS = [f"key:{i}" for i in range(100)]
 LIBRARY = "#!lua name=shop\nredis.register_function('one', function() return 1 end)"
 # These conditions are about the test's machine. The hand-overs of a few seconds also make up all of the mean wait.
-IGNORED = {"TarnDiskLow", "TarnDiskFullSoon", "TarnCommandsWaiting", "TarnClusterWeakness one_host",
+IGNORED = {"TarnDiskLow", "TarnDiskLow disk_space", "TarnDiskFullSoon", "TarnCommandsWaiting",
            "TarnClusterWeakness voters_together", "TarnClusterWeakness disk_low"}
 
 

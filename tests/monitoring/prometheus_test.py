@@ -197,7 +197,7 @@ class Scraped(unittest.TestCase):
         return wait_until(query, ask)
 
     def test_every_metric_of_the_table_arrives(self) -> None:
-        for name, kind in re.findall(r"^\| `(\w+)` \| (\w+) \|", read(MANUAL), re.MULTILINE):
+        for name, kind in re.findall(r"^\| `(\w+)` \| (\w+) \|", read(MANUAL).partition("## Health rules")[0], re.MULTILINE):
             self.expect(f"last_over_time({name}{'_bucket' if kind == 'histogram' else ''}[1h])")
 
     def test_promtool_has_no_objection_to_the_text(self) -> None:
@@ -228,7 +228,7 @@ class Scraped(unittest.TestCase):
             self.expect(query)
 
     def test_rules_and_panels_run_and_name_only_metrics_of_the_table(self) -> None:
-        known = names_in(" ".join(re.findall(r"^\| `(\w+)`", read(MANUAL), re.MULTILINE)))
+        known = names_in(" ".join(re.findall(r"^\| `(\w+)`", read(MANUAL).partition("## Health rules")[0], re.MULTILINE)))
         queries = [rule["query"] for rule in self.api("rules")["groups"][0]["rules"]]
         panels = json.loads(read(DASHBOARD))["panels"]
         queries += [panel["targets"][0]["expr"] for panel in panels if "targets" in panel]

@@ -41,9 +41,9 @@ static void write_expected(const struct world *world, const struct map *map,
     size_t single = 0;
     size_t together = 0;
     for (uint16_t shard = 0; shard < map->nodes_count; shard++) {
-        if (map->shards[shard].epoch != 0 && map->shards[shard].slots > 0) {
+        if (map->shards[shard].epoch != 0) {
             struct spread spread = spread_of(world, map, shard);
-            single += spread.members == 1;
+            single += spread.members == 1 && map->shards[shard].slots > 0;
             together += would_stop(&spread, map->shards[shard].quorum);
         }
     }

@@ -98,7 +98,7 @@ class CopiedDisks(advice.Scenarios):
         self.return_during_a_stall(replica, primary, bus_port)
         self.assertEqual(replica.info("tarn_divergence_effects"), "0")
         third.start()
-        eventually(lambda: f"discarded writes of {primary.address}" in self.check(replica)[0])
+        eventually(lambda: f"discarded writes ({primary.address})" in self.check(replica)[0])
         self.verify()
         self.assertTrue(os.listdir(f"{primary.directory}/divergence"))
 

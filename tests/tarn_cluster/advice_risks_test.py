@@ -1,12 +1,17 @@
 """Lasting risks are visible: deleted files, frequent restarts and a lowered quorum."""
 
+import json
 import os
+import re
 import shutil
+from contextlib import closing
 from functools import partial
+from http.client import HTTPConnection
 from pathlib import Path
 
 import advice
 from advice import Machine, covers, eventually
+from compat.server import port_pick
 from tarn_cluster.planning.check.trouble import Trouble
 
 LARGE = b"x" * 20000
@@ -248,3 +253,28 @@ class Risks(advice.Scenarios):
         for policy, status in (("noeviction", 1), ("volatile-lru", 1), ("allkeys-lru", 0)):
             node.ask("CONFIG", "SET", "maxmemory-policy", policy)
             self.tool("check", "--node", node, status=status)
+
+    def test_check_the_web_ui_and_the_metrics_report_the_same_rules(self) -> None:
+        port, cgroup = port_pick(), Path(self.folder, "sys/fs/cgroup")
+        cgroup.mkdir(parents=True)
+        (cgroup / "memory.max").write_text(f"{100 << 20}\n")
+        (cgroup / "memory.current").write_text(f"{80 << 20}\n")
+        node = self.single(f"metrics-port {port}", f"control-group-root {self.folder}", "maxmemory 0")
+
+        def get(path: str) -> str:
+            with closing(HTTPConnection("127.0.0.1", port)) as connection:
+                connection.request("GET", path)
+                return connection.getresponse().read().decode()
+
+        def agree_on(expected: set) -> bool:
+            said, found = self.check(node)
+            views = [re.findall(r'tarn_health{kind="(\w+)",severity="[cw]', get("/metrics")),
+                     [rule["code"] for rule in json.loads(get("/data"))["health"] if rule["severity"] != "note"],
+                     re.findall(r"\[(\w+)\]", " ".join(finding.text for finding in found))]
+            self.assertEqual(list(map(set, views)), [expected] * 3, said)
+            return True
+        for options, expected in ((("maxmemory", 0), {"container_unguarded"}), (("maxmemory", "75mb"), set()),
+                                  (("maxmemory", node.info("used_memory")), {"memory_low"}),
+                                  (("maxmemory-policy", "allkeys-lru"), set())):
+            node.ask("CONFIG", "SET", *options)
+            eventually(partial(agree_on, expected))

@@ -3,6 +3,7 @@
 import errno
 import re
 import struct
+from pathlib import Path
 from typing import List
 
 import advice
@@ -119,6 +120,53 @@ class Redundancy(advice.Scenarios):
             node.ask("CONFIG", "SET", "availability-zone", zone)
         self.follow("heal")
 
+    @covers(Trouble.COPIES_TOGETHER, nodes=1)
+    def four_copies_are_in_three_zones(self) -> None:
+        nodes = self.create(4, "write-quorum 2")
+        for node, zone in zip(nodes, "abca"):
+            node.ask("CONFIG", "SET", "availability-zone", zone)
+        self.assertNotIn(" add ", self.advice(f"remove {nodes[3]}"))
+        self.follow("remove")
+        nodes[3].kill()
+
+    @covers(Trouble.COPIES_TOGETHER, nodes=1)
+    def a_shard_without_slots_has_two_copies_in_one_zone(self) -> None:
+        first = self.create(3, "write-quorum 2")
+        for node, zone in zip(first, "abc"):
+            node.ask("CONFIG", "SET", "availability-zone", zone)
+        primary, *replicas = (self.start(f"availability-zone {zone}") for zone in "aba")
+        for node in (primary, *replicas):
+            first[0].ask("CLUSTER", "MEET", "127.0.0.1", node.address.port)
+        for node in replicas:
+            eventually(lambda node=node: node.ask("CLUSTER", "REPLICATE", primary.row().id))
+        eventually(lambda: f"one zone would stop a shard ({primary})" in first[0].info("tarn_cluster_weakness"))
+        self.assertIn(f"{primary} would stop with zone a", self.tool("rebalance", "--node", primary, "--dry-run"))
+        self.config = (*self.config, "availability-zone c")
+        self.follow(f"remove {replicas[1]}")
+        replicas[1].kill()
+
+    @covers(Trouble.FILE_INVALID, nodes=1)
+    def a_config_file_has_a_mistake(self) -> None:
+        path = Path(self.create(3)[0].directory + ".conf")
+        good = path.read_bytes()
+        path.write_bytes(good + b"maxmemroy 1gb\n")
+        self.follow("--check-config", lambda: path.write_bytes(good))
+
+    def test_the_advice_for_a_hidden_line_ends_its_note(self) -> None:
+        nodes = self.create(3, "cluster-shared-config yes", "maxmemory 1gb", "user app on >secret +get ~*")
+        node = nodes[0]
+        self.tool("config", "set", "maxmemory", "1gb", "maxmemory-policy", "allkeys-lru", "--node", node, "--yes")
+        self.assertNotIn("hide", self.check(node)[0])
+        with open(node.directory + ".conf", "a", encoding="utf-8") as file:
+            file.write("maxmemory 2gb\n")
+        self.assertIn(f"hide these settings in the configuration of {node}: maxmemory\n", self.check(node)[0])
+        self.tool("users", "set", "app", "+set", "--node", node, "--yes")
+        said = self.check(node)[0]
+        self.assertIn(f"of {node}: maxmemory, user app\n", said)
+        for phrase, name in (("of an option", "maxmemory"), ("of a user", "app")):
+            self.run_line(next(line for line in said.splitlines() if phrase in line), {"NAME": name})
+        self.assertNotIn("hide", self.tool("check", "--node", node))
+
 
 class Resources(advice.Scenarios):
     """Disks, memory and clocks."""
@@ -162,7 +210,7 @@ class Resources(advice.Scenarios):
         node.faults.path_part, node.faults.directory.error = b".snapshot", errno.EIO
         primary.ask("CLUSTER", "MEET", node.address.host, node.address.port)
         eventually(lambda: node.ask("CLUSTER", "REPLICATE", primary.row().id))
-        eventually(lambda: f"cannot take over: {node.address}" in self.check(primary)[0])
+        eventually(lambda: f"not in sync yet ({node.address})" in self.check(primary)[0])
         self.follow("its disk", lambda: setattr(node.faults.directory, "error", 0))
 
     @covers(Trouble.DISK_HANGS, nodes=2)    # The hung node rejects INFO.
@@ -210,7 +258,8 @@ class Resources(advice.Scenarios):
     def fill_memory(self) -> None:
         primary = self.create(3, "write-quorum 2")[0]
         self.write("large", 400, LARGE)
-        self.tool("config", "set", "maxmemory", int(primary.info("used_memory")), "--node", primary, "--yes")
+        counted = int(primary.info("used_memory")) - int(primary.info("mem_not_counted_for_evict"))
+        self.tool("config", "set", "maxmemory", counted, "--node", primary, "--yes")
 
     @covers(Trouble.MEMORY_LOW)
     def full_memory_gets_a_higher_limit(self) -> None:
@@ -277,7 +326,7 @@ class Configuration(advice.Scenarios):
             self.start(f"cluster-standalone-port {port_pick()}")
         node = self.start()
         self.create(3)
-        self.follow("with cluster-standalone-port", lambda: node.start(f"cluster-standalone-port {port_pick()}"))
+        self.follow("with that option", lambda: node.start(f"cluster-standalone-port {port_pick()}"))
 
     @covers(Trouble.FORWARDING_REFUSED)
     def an_entry_node_cannot_authenticate(self) -> None:

@@ -13,7 +13,8 @@ from tarn_cluster.connection.link import Access, Address, Link, NodeError
 from tarn_cluster.model.cluster import read_cluster
 from tarn_cluster.model.node import own_row
 from tarn_cluster.model.slots import ANCHOR
-from tarn_cluster.planning.check.forwarding import NO_PORTS, traffic_lines, troubles
+from tarn_cluster.planning.check.findings_health import of_health
+from tarn_cluster.planning.check.forwarding import NO_PORTS, traffic_lines
 
 
 class Forwarding(undo_test.Tools):
@@ -27,7 +28,8 @@ class Forwarding(undo_test.Tools):
 
     def troubles(self, access: Access = Access()) -> List[str]:
         """The texts of the findings about forwarding."""
-        return [found.text for found in troubles(read_cluster(self.nodes[0].address, access, counts_slots=False))]
+        return [found.text for found in of_health(read_cluster(self.nodes[0].address, access, counts_slots=False))
+                if found.kind in ("port_missing", "forwarding_refused", "transaction_stuck")]
 
     def test_create_tells_how_other_clients_get_in(self) -> None:
         self.assertIn(NO_PORTS, self.tool("create", self.start(*undo_test.IN_CLUSTER), "--replicas", 0, "--yes"))
@@ -71,7 +73,7 @@ class Forwarding(undo_test.Tools):
         late = self.start(*undo_test.IN_CLUSTER)
         self.tool("add", late, "--as-replica-of", owner, "--yes")
         found = "\n".join(row["text"] for row in json.loads(self.tool("status", "--json"))["findings"])
-        self.assertIn(f"other nodes have a cluster-standalone-port, but it is not set on {late}\n", found)
+        self.assertIn(f"is not set ({late}): cluster-standalone-port [port_missing]\n", found)
         self.assertIn("the user shop is different", found)
         self.assertRegex(found, f"the option maxmemory-policy is different.*: {owner} [(]")
         self.assertNotIn("the user default", found)
@@ -92,7 +94,7 @@ class Forwarding(undo_test.Tools):
         with self.assertRaisesRegex(NodeError, "cluster-secret"):
             client.ask_in_turn([("GET", "a"), ("GET", "b")])
         self.assertRegex("\n".join(self.troubles(access)),
-                         f"^{self.nodes[0]} cannot forward requests to {self.nodes[1]}: .*Set cluster-secret")
+                         f"[(]{self.nodes[0]}[)]: it cannot forward requests to {self.nodes[1]}: .*Set cluster-secret")
 
         for node in self.nodes:
             node.ask("CONFIG", "SET", "cluster-secret", "of the nodes")
@@ -112,7 +114,7 @@ class Forwarding(undo_test.Tools):
         # A part that was prepared in 1970, and that only the dead shard can resolve.
         node.ask("DEBUG", "RECORD", slot, name, struct.pack("<QIHH", 1, 0, 1, slot))
         wait_until("the part is reported", self.troubles)
-        self.assertRegex("\n".join(self.troubles()), f"^a transaction over shards has pinned slots of {node} for ")
+        self.assertRegex("\n".join(self.troubles()), f"[(]{node}[)]: a transaction over shards has pinned slots for ")
         node.ask("DEBUG", "RECORD", slot, name)
         wait_until("the part is no longer reported", lambda: not self.troubles())
 

@@ -15,7 +15,6 @@ from compat.cluster import wait_until
 from peer_nodes import PASSWORD, Peer, PeersCase
 from reading_test import A, B, C, cluster
 from tarn_cluster.model.labels import Names, letter_rank, lettered
-from tarn_cluster.planning.check.risk_notes import risk_notes
 from tarn_cluster.subcommands.status.status_verbs import StatusRun
 
 PAIR = (f"{A} 10.0.0.1:7000@17000 myself,master - 0 0 1 connected 0-16383\n"
@@ -65,18 +64,17 @@ class Rules(unittest.TestCase):
         with mock.patch.object(found, "_named", return_value=[]):
             self.assertEqual(found.find("tarn-2:6379").id, C)
 
-    def test_a_warning_of_the_web_ui_is_a_note_and_not_all_well(self) -> None:
-        container = {"tarn_memory_limit": "1000", "tarn_memory_limit_used": "800"}
-        for info, text in (({}, ""), (container, "container"), ({**container, "maxmemory": "750"}, ""),
-                           ({"aof_enabled": "1", "tarn_disk_free_perc": "9"}, "disk"),
-                           ({"aof_enabled": "1", "tarn_disk_free_perc": "10"}, ""),
-                           ({"slave0": "ip=10.0.0.2,port=7000,state=online,lag_ms=1000"}, "lagging"),
-                           ({"slave0": "ip=10.0.0.2,port=7000,state=online,lag_ms=999"}, "")):
+    def test_the_severity_of_a_rule_decides_the_exit_code(self) -> None:
+        def line(severity: str) -> dict:
+            return {"tarn_rules_checked": "1", "tarn_health_later": f"{severity} | node | It is odd | by 3 | fix it"}
+        for info, status, text in (({"tarn_rules_checked": "1"}, 0, "^All is well.$"),
+                                   (line("note"), 0, r"^Note: it is odd \(10.0.0.1:7000\): by 3 \[later\]. Fix it.\nNo other"),
+                                   (line("warning"), 1, r"^It is odd \(10.0.0.1:7000\): by 3 \[later\]\n    fix it$"),
+                                   ({"tarn_version": "0.5.0"}, 0, "of 10.0.0.1:7000 were not checked.*\nNo other")):
             pair, run = cluster(PAIR), mock.Mock()
             pair.nodes[A].info = info
-            self.assertRegex("".join(risk_notes(pair)), rf"^Note: .*{text}.* \(10.0.0.1:7000\)" if text else "^$")
-            self.assertEqual(StatusRun.check_cluster(run, pair), 0)
-            run.say.assert_called_with("No other problems were found." if text else "All is well.")
+            self.assertEqual(StatusRun.check_cluster(run, pair), status)
+            self.assertRegex("\n".join(call.args[0] for call in run.say.call_args_list), text)
 
 
 class Agreement(PeersCase):

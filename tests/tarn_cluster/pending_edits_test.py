@@ -143,7 +143,7 @@ class Options(Single):
                                   stderr=subprocess.STDOUT, text=True, check=False).stdout
         edit(file_of(node), "maxmemory 75%", "maxmemory 75")
         self.assertRegex(check_config(), "(?s)FATAL.*maxmemory is only 75 bytes")
-        self.assertIn(f"Warning: the edited maxmemory on {node} is below 1 MiB", self.tool("check", "--node", node))
+        self.assertIn(f"the edited maxmemory on {node} is below 1 MiB", self.tool("check", "--node", node, status=1))
         for old, new in ("75", "70%"), ("70%", "100mb"), ("100mb", "0"):
             edit(file_of(node), f"maxmemory {old}\n", f"maxmemory {new}\n")
             self.assertNotRegex(check_config(), "Warning|FATAL")
@@ -184,7 +184,7 @@ class Options(Single):
                 for command in "CONFIG SET hz 11", "ACL SETUSER bob", "ACL DELUSER bob", "REPLICAOF NO ONE":
                     node.ask(*command.split())
                 self.assertRaisesRegex(NodeError, "the disk does not respond", pending, node)
-                self.assertIn("the disk with its config file does not respond", self.tool("check", "--node", node))
+                self.assertIn("the disk with its config file does not respond", self.tool("check", "--node", node, status=1))
             node.ask("CONFIG", "REWRITE")
         self.assertEqual(pending(node), ["option timeout reload", "user ann acl-load"])
 

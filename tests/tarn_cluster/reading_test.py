@@ -68,9 +68,16 @@ class Reading(unittest.TestCase):
         found = cluster()
         few = "Fewer than three voters: if the one that votes is lost, no primary is replaced."
         copy = "The data has a single copy (10.0.0.1:7000): no replica is in sync."
-        found.nodes[A].info = {"tarn_cluster_weakness": f"{few} | {copy}"}
-        found.nodes[B].info = {"tarn_cluster_weakness": few}
+        found.nodes[A].info = {"tarn_cluster_weakness": f"{few} | {copy}", "tarn_cluster_weaknesses": "few_voters=1,single_copy=1"}
+        found.nodes[B].info = {"tarn_cluster_weakness": few, "tarn_cluster_weaknesses": "no_map=0,few_voters=1"}
         self.assertEqual(weaknesses(found), [few])
+
+    def test_a_sentence_without_a_code_counts_as_a_fence(self):
+        node = cluster().nodes[A]
+        node.info = {"tarn_cluster_weakness": "It is a clone | Few voters: add some.", "tarn_cluster_weaknesses": "few_voters=1"}
+        self.assertEqual((node.fence, node.health["few_voters"].advice), ("It is a clone", "add some"))
+        node.info["tarn_cluster_problem"] = "superseded"
+        self.assertEqual((node.fence, node.warns("superseded")), ("", True))
 
     def test_a_failed_node_that_answers_is_not_to_be_started_again(self):
         found = cluster(NODES.replace("slave", "slave,fail"))

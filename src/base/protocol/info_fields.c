@@ -107,3 +107,45 @@ void info_append_size(struct buffer *text, uint64_t bytes) {
     append_fixed(text, size, 2);
     buffer_append_byte(text, units[unit]);
 }
+
+bool info_take_line(struct span *rest, struct span *name, struct span *value) {
+    if (!span_take_line(rest, value)) {
+        return false;
+    }
+    if (!span_take_until(value, ':', name)) {
+        *name = *value;
+        value->length = 0;
+    }
+    return true;
+}
+
+bool info_take_pair(struct span *rest, struct span *name, struct span *value) {
+    if (!span_take_until(rest, '=', name)) {
+        return false;
+    }
+    if (!span_take_until(rest, ',', value)) {
+        *value = *rest;
+        rest->length = 0;
+    }
+    return true;
+}
+
+/* Returns the value of the first item with this name, among those that `take` removes. */
+static struct span find(struct span rest, const char *name,
+                        bool (*take)(struct span *, struct span *, struct span *)) {
+    const struct span wanted = span_of_string(name);
+    for (struct span found, value; rest.length > 0 && take(&rest, &found, &value);) {
+        if (span_equal(found, wanted)) {
+            return value;
+        }
+    }
+    return span_of(NULL, 0);
+}
+
+struct span info_find(struct span info, const char *name) {
+    return find(info, name, info_take_line);
+}
+
+struct span info_find_pair(struct span pairs, const char *name) {
+    return find(pairs, name, info_take_pair);
+}

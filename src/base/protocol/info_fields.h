@@ -21,4 +21,14 @@ void info_seconds(struct buffer *info, const char *name, double seconds); /* 1.5
 /* The form of info_size() alone. */
 void info_append_size(struct buffer *text, uint64_t bytes);
 
+/* ---- reading ---- */
+
+/* Removes the first line from `rest`. Returns false if there is none. */
+bool info_take_line(struct span *rest, struct span *name, struct span *value);
+/* Returns the value of the first line with this name. Its bytes are NULL if there is none. */
+struct span info_find(struct span info, const char *name);
+/* The same two functions for a value that is a list: "name=value,name=value". */
+bool info_take_pair(struct span *rest, struct span *name, struct span *value);
+struct span info_find_pair(struct span pairs, const char *name);
+
 #endif

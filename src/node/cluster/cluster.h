@@ -108,6 +108,7 @@ struct cluster_figures {
     bool has_unlinked_partner; /* link_trials.h */
     bool cannot_reconnect;     /* a stop is unsafe: link_trials.h */
     bool awaits_swap;          /* the planner will change the shard's replicas */
+    const char *problem_code;  /* see struct member_status */
     bool has_weakness;
     char weakness
         [CLUSTER_WEAKNESS_BYTES]; /* sentences of core/cluster/member/safety/weakness.h ... */

@@ -488,6 +488,7 @@ static void figures_show(struct cluster_member *part) {
         .has_other_config = status.has_other_config,
         .has_unlinked_partner = has_unlinked_partner(part),
         .awaits_swap = status.outlook != OUTLOOK_STABLE,
+        .problem_code = status.problem_code,
         .has_weakness = problem[0] != '\0' || weakness[0] != '\0',
     };
     if (!raft_id_is_none(&status.leader)) {

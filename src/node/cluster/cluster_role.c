@@ -8,7 +8,7 @@
 #include "base/memory.h"
 #include "core/cluster/map/map_moves.h"
 #include "core/cluster/map/map_sites.h"
-#include "core/cluster/member/safety/weakness.h"
+#include "core/health/health_conditions.h"
 #include "node/cluster/cluster_leftovers.h"
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/role_step.h"
@@ -301,7 +301,7 @@ static void disk_measure(struct cluster_role *role) {
                                 space.size_bytes != 0 && free_mib <= UINT32_MAX;
         atomic_store(&role->free_disk_bytes,
                      space.size_bytes == 0 ? -1 : (int64_t)space.free_bytes);
-        role->is_disk_low = weakness_disk_is_low(space.free_bytes, space.size_bytes, data_bytes);
+        role->is_disk_low = health_disk_is_low(space.free_bytes, space.size_bytes, data_bytes);
         role->capacity.data_mib = (uint32_t)(data_bytes >> 20);
         role->capacity.free_disk_mib = is_limited ? (uint32_t)free_mib : 0;
     }

@@ -46,6 +46,7 @@ static void take_latest(struct config *config, const struct config *fresh) {
         const struct config_entry *loaded = &fresh->entries[i];
         struct option_edit *edit = &config->entries[i].edit;
         edit->latest_value = crc64_add(CRC64_EMPTY, buffer_span(&loaded->source_text));
+        edit->is_latest_given = loaded->is_given;
         edit->is_latest_tiny = config_entry_is_tiny(loaded);
         /* The value is included because a default can depend on the lines of another option. */
         edit->latest = crc64_add(loaded->lines_digest, buffer_span(&loaded->source_text));
@@ -223,6 +224,9 @@ bool config_edits_list(struct config *config, const struct users *own, config_ed
             if (entry->edit.is_latest_tiny) {
                 found(context, &(struct pending_edit){"option", entry->row->name, "too-small"});
             }
+        } else if (entry->is_overridden && entry->edit.is_latest_given &&
+                   !has_latest_value(entry)) {
+            found(context, &(struct pending_edit){"option", entry->row->name, "overridden"});
         }
     }
     if (config->edits.latest_renames != config->edits.known_renames) {

@@ -33,7 +33,7 @@ struct pending_edit {
     const char *kind; /* "option", "user" or "file" */
     const char *name;
     /* "restart", "reload" or "acl-load"; for a file, "invalid". A limit that is probably mistyped
-     * gets a second row with "too-small". */
+     * gets a second row with "too-small". A line that a cluster override hides is "overridden". */
     const char *state;
 };
 

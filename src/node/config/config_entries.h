@@ -19,6 +19,7 @@ struct option_edit {
     uint64_t known;            /* of its lines, when it was last loaded, set or written */
     uint64_t latest;           /* of its lines, when the files were last seen */
     uint64_t latest_value;     /* of the value that a restart would have given it then */
+    bool is_latest_given;      /* a file or the command line gave that value */
     bool is_latest_tiny;       /* config_entry_is_tiny() was true of that value */
     bool is_superseded;        /* CONFIG SET has superseded an edit, and can still be undone */
     uint64_t superseded_known; /* `known` before that CONFIG SET */

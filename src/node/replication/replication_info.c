@@ -156,11 +156,16 @@ static const char *state_of(const struct replication_link *link) {
 }
 
 /* Appends the line of INFO about one replica: "slave0:ip=...". */
+/* Returns the age of the oldest write that the replica has not applied. */
+static int64_t lag_ms_of(const struct feed_figures *feed) {
+    return feed->behind_ms == 0 ? 0 : now_ms() - feed->behind_ms;
+}
+
 static void append_replica(struct buffer *info, uint32_t number,
                            const struct replication_link *link, uint64_t end) {
     const struct feed_figures *feed = &link->figures;
     int64_t heard_ms = now_ms() - feed->heard_ms;
-    int64_t lag_ms = feed->behind_ms == 0 ? 0 : now_ms() - feed->behind_ms;
+    int64_t lag_ms = lag_ms_of(feed);
     buffer_format(info,
                   "slave%u:ip=%s,port=%u,state=%s,offset=%llu,lag=%lld,lag_bytes=%llu,"
                   "lag_ms=%lld,round_trip_ms=%lld,written=%llu,synced=%llu\r\n",
@@ -182,8 +187,16 @@ static void append_replicas(struct buffer *info, const struct server *server) {
         info_unsigned(info, "min_slaves_good_slaves",
                       quorum_heard_since(&node->quorum, admission_heard_from_ms(node)));
     }
+    int64_t lag_ms_max = 0;
     for (uint32_t i = 0; i < count; i++) {
         append_replica(info, i, &links[i], end);
+        const int64_t lag_ms = lag_ms_of(&links[i].figures);
+        if (links[i].figures.follows && !links[i].is_remote_copy && lag_ms > lag_ms_max) {
+            lag_ms_max = lag_ms;
+        }
+    }
+    if (count > 0) {
+        info_signed(info, "tarn_replica_lag_max_ms", lag_ms_max);
     }
     memory_free(links);
 }

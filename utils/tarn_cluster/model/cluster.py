@@ -15,9 +15,10 @@ from ..connection.suggestion import suggest
 from ..connection.tls import resolve
 from .capacity import capacity_of
 from .database_set import DatabaseSet, is_sharded
+from .health import parse_health
 from .jobs import RUNNING, Job, find_dialect
 from .labels import assign_names
-from .node import (FENCES, STANDALONE, Node, Sites, database_keys, is_replacement, named_fields, owners_of, parse_info,
+from .node import (STANDALONE, Node, Sites, database_keys, is_replacement, named_fields, owners_of, parse_info,
                    parse_peers, parse_zones, read_nodes, read_peers, read_sites)
 from .output_limit import low_limit_advice
 from .relocation import new_addresses
@@ -220,10 +221,11 @@ def local_nodes(shard: Sequence[Node]) -> List[Node]:
     return [node for node in shard if node.is_standby == shard[0].is_standby or node.is_in_sync]
 
 
-def living_shards(cluster: Cluster) -> List[List[Node]]:
-    """Shards with slots whose primary lives, without failed nodes and nodes of the other site."""
+def living_shards(cluster: Cluster, includes_empty: bool = False) -> List[List[Node]]:
+    """Shards with slots whose primary lives, without failed nodes and nodes of the other site. `includes_empty`
+    adds those without slots."""
     return [[node for node in local_nodes(shard) if not node.failed] for shard in cluster.shards
-            if shard[0].slots and not shard[0].failed]
+            if (shard[0].slots or includes_empty) and not shard[0].failed]
 
 
 def read_cluster(address: Address, access: Access, counts_slots: bool = True,
@@ -240,7 +242,7 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True,
         own = next(node for node in nodes if "myself" in node.flags)
         wanted = [node for node in nodes if not (skips and skips(node, own))]
         moved = new_addresses(link, wanted) if lacks_leader and len(nodes) > 1 else {}
-        if info.get("tarn_cluster_weakness", "").startswith(FENCES):
+        if "fenced" in parse_health(info):
             moved[own.id] = address     # A clone's topology has the address of its original.
     finally:
         link.close()
@@ -329,8 +331,8 @@ def read_info(node: Node, link: Link) -> None:
     text = link.text("INFO", "everything")
     answered_at = time.time()
     node.info = parse_info(text)
-    if node.lines("tarn_forward_ordering_client"):      # Only a request that names the section gets the clients' names.
-        node.info.update(parse_info(link.text("INFO", "forwarding")))
+    if node.is_tarn:    # Only a request that names these sections gets the health rules and the clients' names.
+        node.info.update(parse_info(link.text("INFO", "health", "forwarding")))
     clock = node.number("server_time_usec") / 1e6
     node.clock_ahead_seconds = clock - answered_at, clock - asked_at
 

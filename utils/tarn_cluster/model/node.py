@@ -10,6 +10,7 @@ from typing import Any, Dict, FrozenSet, Iterable, List, NamedTuple, Optional, S
 
 from ..connection.link import Address, Link, NodeError, Refusal
 from .database_set import DatabaseSet, is_sharded, sharded_in
+from .health import HealthWarning, parse_health
 from .jobs import Dialect, Job
 from .slots import SLOTS
 
@@ -18,9 +19,6 @@ FORMER_COUNT = "tarn_undo_former_logs"      # an INFO field
 STANDALONE = ("cluster-standalone-port", "cluster-standalone-tls-port")
 SENTINEL = ("sentinel-port", "sentinel-tls-port")
 NAMED_MAX = 6                   # addresses in one line
-# The beginnings of the server's texts: see member_fence().
-FENCES = ("This node has another history", "This node has the same ID", "This node's cluster was created without",
-          "The leader lacks topology changes", "The other nodes are still connected")
 DEFAULT_SITE = "default"        # of a node without cluster-site
 
 
@@ -63,7 +61,7 @@ class PendingEdit(NamedTuple):
 
     kind: str                   # option, user or file
     name: str
-    state: str                  # restart, reload, acl-load, invalid or too-small
+    state: str                  # restart, reload, acl-load, invalid, too-small or overridden
 
 
 @dataclass
@@ -119,16 +117,19 @@ class Node:  # pylint: disable=too-many-instance-attributes
         """The node does not answer, but may have the best copy. A promotion of its site then needs --force."""
         return bool(self.problem) and (self.is_complete or "fail" not in self.flags)
 
-    def warns(self, kind: str) -> bool:
-        """Whether the node reports a health warning of this kind, such as no_majority."""
-        counts = dict(pair.partition("=")[::2] for pair in self.info.get("tarn_cluster_weaknesses", "").split(","))
-        return counts.get(kind, "0") != "0"
+    @property
+    def health(self) -> Dict[str, HealthWarning]:
+        """The node's health warnings, by their codes."""
+        return parse_health(self.info)
+
+    def warns(self, code: str) -> bool:
+        """Whether the node reports this health warning, such as no_majority."""
+        return code in self.health
 
     @property
     def fence(self) -> str:
         """Why the node serves nothing although it has data, and what to do; or an empty text."""
-        text = self.info.get("tarn_cluster_weakness", "").partition(" | ")[0]
-        return text if text.startswith(FENCES) else ""
+        return warning.advice if (warning := self.health.get("fenced")) else ""
 
     @property
     def peers_state(self) -> str:
@@ -137,8 +138,8 @@ class Node:  # pylint: disable=too-many-instance-attributes
 
     @property
     def waiting_for(self) -> str:
-        """Why a node with cluster-peers has not joined yet. Omits the server's command, which lacks our login options."""
-        return self.info.get("cluster_peers_waiting_for", "").partition(". If most of its nodes are lost, run:")[0]
+        """Why a node with cluster-peers has not joined yet."""
+        return self.info.get("cluster_peers_waiting_for", "")
 
     def number(self, name: str) -> int:
         """A field of INFO; 0 if it is missing."""

@@ -11,7 +11,6 @@ from .node import Node, brief_ranges, count_text, named, slot_ranges
 
 EPOCH_FLOOR_STEP = 1_000_000    # src/core/oplog/epoch_floor.h
 STANDBY_NODES_MIN = 2           # per shard: a node cannot be promoted during a full sync
-LAG_SECONDS_MAX = 5             # as in the alert TarnSiteLagging
 
 
 class Lag(NamedTuple):

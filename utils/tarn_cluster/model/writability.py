@@ -73,7 +73,7 @@ def shortages(node: Node, primary: Node) -> Iterator[str]:
     """Describes each resource that the replica lacks to replace the primary."""
     if text := memory_shortage(node, primary):
         yield text
-    if 0 < node.number("tarn_memory_limit") * MEMORY_PART_MAX < node.number("tarn_memory_limit_used"):
+    if node.warns("container_memory") or node.warns("container_unguarded"):
         yield f"{node.address} is close to the memory limit of its cgroup, {size_text(node.number('tarn_memory_limit'))}"
     if node.info.get("tarn_cold_status") in ("share_full", "disk_full", "write_error"):
         yield f"{node.address} cannot move more values to disk: its tiered storage is full or failing"

@@ -64,7 +64,16 @@ def safety_of(cluster: Cluster) -> Dict[str, Safety]:
         told[row["primary"].decode()] = Safety(zone.zone if zone else "", host.address.host if host else "",
                                                bool(row["spare-copy"]), bool(row["successor"]), surplus, stand_in,
                                                bool(row.get("surplus-risk")))
-    return {shard[0].id: told.get(shard[0].id) or _own_safety(shard) for shard in living_shards(cluster)}
+    return {shard[0].id: told.get(shard[0].id) or _own_safety(shard) for shard in living_shards(cluster, includes_empty=True)}
+
+
+def zone_warnings(cluster: Cluster, receivers: Container[str]) -> List[str]:
+    """Returns a plan's warning for each of these primaries that gets its first slots, although one zone would stop its shard."""
+    has_zones = len({node.zone for node in cluster.site_nodes(cluster.sites.home)}) > 1
+    safeties = safety_of(cluster)
+    return [f"Warning: the shard of {primary.address} would stop with zone {zone} down. See: {cluster.suggest('check')}"
+            for primary, *replicas in living_shards(cluster, includes_empty=True)
+            if has_zones and replicas and primary.id in receivers and not primary.slots and (zone := safeties[primary.id].weak_zone)]
 
 
 def syncing_replicas(cluster: Cluster) -> List[Node]:

@@ -324,7 +324,7 @@ struct member_replication {
     struct disk_stall disk_stall;
     enum member_disk disk;
     struct capacity_usage usage;
-    bool is_disk_low;                        /* weakness_disk_is_low(): only people act on it */
+    bool is_disk_low;                        /* health_disk_is_low(): only people act on it */
     const struct member_follower *followers; /* linked, following the log, without missing images */
     size_t follower_count;
     bool is_copying;        /* a replica of this site is linked, and still lacks images */
@@ -496,9 +496,10 @@ struct member_status {
     uint64_t applied;
     uint64_t lease_until_ms;
     uint64_t unknown_messages; /* of kinds that a later version has: skipped */
-    const char *problem;  /* NULL, or why the node's part in the group has failed: a sentence */
-    uint16_t quorum;      /* of this node's shard, as the map has it; 0: there is no map */
-    const char *weakness; /* NULL, or sentences of weakness.h. Valid until the next event */
+    const char *problem;      /* NULL, or why the node's part in the group has failed: a sentence */
+    const char *problem_code; /* NULL, or the code of that health rule, which is a literal */
+    uint16_t quorum;          /* of this node's shard, as the map has it; 0: there is no map */
+    const char *weakness;     /* NULL, or sentences of weakness.h. Valid until the next event */
     const char *weakness_counts;
     bool has_other_config; /* this node's users or options differ from those of most nodes */
     enum shard_outlook outlook;

@@ -232,15 +232,12 @@ static void pending_command(struct session *session) {
     const struct server *server = session_server(session);
     const struct reply_mark mark = reply_mark_here(session->reply);
     struct listing listing = {.session = session};
-    struct users own;
-    user_overrides_copy_own(server, &own);
-    if (config_edits_list(server->config, &own, edit_found, &listing)) {
+    if (user_overrides_list_edits(server, edit_found, &listing)) {
         reply_array_at(session->reply, mark, listing.count);
     } else {
         reply_error(session->reply,
                     "ERR Cannot read the configuration files: the disk does not respond");
     }
-    users_free(&own);
 }
 
 /* Resets the worker's statistics for CONFIG RESETSTAT. */
@@ -343,7 +340,8 @@ static const struct command config_subcommands[] = {
         .group = "server",
         .since = "7.2.4",
         .complexity = "O(N) where N is the size of the configuration files",
-        .summary = "Lists the edits of this node's files that await a reload or a restart.",
+        .summary = "Lists the edits of this node's files that await a reload or a restart, and the "
+                   "lines that an override hides.",
         .syntax = "",
     },
     {

@@ -1,6 +1,7 @@
 /* INFO: what the server tells of itself. Sections, fields and their order are Redis'. Our own are
- * the sections "cold", "waits", "forwarding", "labels" and "workers", and the fields that begin
- * with "tarn_". A section is a function, and a field a call in it: base/protocol/info_fields.h.
+ * the sections "cold", "waits", "forwarding", "health", "labels" and "workers", and the fields that
+ * begin with "tarn_". A section is a function, and a field a call in it:
+ * base/protocol/info_fields.h.
  *
  * Monitoring agents store the replies to INFO and INFO all. So a section has the names of keys or
  * clients only if the request names that section, and the user may see them.
@@ -8,10 +9,14 @@
 #include "node/server/info/info.h"
 
 #include "core/access/permit.h"
+#include "core/health/health_findings.h"
 #include "core/store/index_catalog.h"
+#include "node/cluster/cluster_answers.h"
 #include "node/cluster/face_answers.h"
 #include "node/forwarding/info_history.h"
 #include "node/replication/replication_info.h"
+#include "node/server/info/survey.h"
+#include "node/server/web/web.h"
 #include "node/server/web/web_login.h"
 #include "node/worker/session/modules.h"
 
@@ -19,8 +24,9 @@
 #define USUAL_BYTES ((size_t)12 * 1024)
 
 enum section_use {
-    DEFAULT = 1 << 0,  /* INFO without arguments has it */
-    SURVEYED = 1 << 1, /* a survey has it, so it must not need a stop */
+    DEFAULT = 1 << 0,    /* INFO without arguments has it */
+    SURVEYED = 1 << 1,   /* a survey has it, so it must not need a stop */
+    NAMED_ONLY = 1 << 2, /* INFO all lacks it, because it costs as much as the default sections */
 };
 
 struct section {
@@ -37,6 +43,21 @@ struct section {
 static void info_modules(struct buffer *info, struct server *server) {
     (void)server;
     modules_append_info(info);
+}
+
+/* Appends the findings of the health rules, which read the fields that a survey has. */
+static void info_health(struct buffer *info, struct server *server, const struct tally *tally) {
+    struct survey survey = {};
+    info_append_surveyed(&survey.info, server, tally);
+    if (server->seat != NULL) {
+        cluster_answers_append_info(server->seat, &survey.info);
+        survey.map = server->seat->face.map;
+        survey.myself = server->seat->face.myself;
+    }
+    const struct health_facts facts =
+        survey_health_facts(&survey, web_shared_disk_space(server->web));
+    health_append_info(&facts, info);
+    buffer_free(&survey.info);
 }
 
 static const struct section sections[] = {
@@ -62,6 +83,8 @@ static const struct section sections[] = {
     {"walstats", "Walstats", NULL, info_wal_stats, TALLY_COMMANDS, 0},
     {"cluster", "Cluster", info_cluster, NULL, 0, DEFAULT | SURVEYED},
     {"forwarding", "Forwarding", NULL, info_forwarding, TALLY_FORWARDING, SURVEYED},
+    {"health", "Health", NULL, info_health,
+     TALLY_CONNECTIONS | TALLY_MEMORY | TALLY_FORWARDING | TALLY_DATABASES, NAMED_ONLY},
     {"labels", "Labels", info_labels, NULL, 0, 0},
     {"workers", "Workers", info_workers, NULL, 0, 0},
     {"keyspace", "Keyspace", NULL, info_keyspace, TALLY_DATABASES, DEFAULT | SURVEYED},
@@ -81,9 +104,10 @@ static bool has_use(const struct section *section, const struct server *server,
 }
 
 /* Whether the arguments of INFO ask for the section. The standalone port hides the topology, so it
- * has no labels. */
+ * has neither labels nor health. */
 static bool is_wanted(const struct section *section, const struct session *session) {
-    if (section->append == info_labels && connection_sees_one_server(session->connection)) {
+    if ((section->append == info_labels || section->append_tallied == info_health) &&
+        connection_sees_one_server(session->connection)) {
         return false;
     }
     const struct span *names = session->args + 1;
@@ -93,8 +117,9 @@ static bool is_wanted(const struct section *section, const struct session *sessi
         return is_default;
     }
     for (uint32_t i = 0; i < count; i++) {
-        if (span_is(names[i], section->name) || span_is(names[i], "all") ||
-            span_is(names[i], "everything") || (is_default && span_is(names[i], "default"))) {
+        const bool is_all = span_is(names[i], "all") || span_is(names[i], "everything");
+        if (span_is(names[i], section->name) || (is_all && (section->uses & NAMED_ONLY) == 0) ||
+            (is_default && span_is(names[i], "default"))) {
             return true;
         }
     }

@@ -18,8 +18,7 @@ static const char *status_text(bool has_failed) {
     return has_failed ? "err" : "ok";
 }
 
-/* Appends the share of free disk space that the web UI judges by, so that tarn-cluster agrees with
- * it. Only the HTTP thread measures that share. */
+/* Appends the share of free disk space, which only the HTTP thread measures. */
 static void append_free_share(struct buffer *info, const struct server *server) {
     const struct disk_space space = web_shared_disk_space(server->web);
     if (space.size_bytes != 0) {

@@ -531,6 +531,9 @@ void info_cluster(struct buffer *info, struct server *server) {
         info_unsigned(info, "tarn_read_leases_granted", read_leases_granted(leases));
         info_bool(info, "tarn_read_lease_held", read_leases_is_held(leases));
     }
+    if (cluster.problem_code != NULL) {
+        info_text(info, "tarn_cluster_problem", cluster.problem_code);
+    }
     if (cluster.has_weakness) {
         info_text(info, "tarn_cluster_weakness", cluster.weakness);
     }

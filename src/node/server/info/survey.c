@@ -288,24 +288,17 @@ int64_t survey_stuck_ms(const struct survey *survey) {
     return stuck_ms;
 }
 
-bool survey_next_line(struct span *rest, struct span *name, struct span *value) {
-    if (!span_take_line(rest, value)) {
-        return false;
-    }
-    if (!span_take_until(value, ':', name)) {
-        *name = *value;
-        value->length = 0;
-    }
-    return true;
+struct span survey_field(const struct survey *survey, const char *name) {
+    return info_find(buffer_span(&survey->info), name);
 }
 
-struct span survey_field(const struct survey *survey, const char *name) {
-    const struct span wanted = span_of_string(name);
-    struct span rest = buffer_span(&survey->info);
-    for (struct span found, value; survey_next_line(&rest, &found, &value);) {
-        if (span_equal(found, wanted)) {
-            return value;
-        }
-    }
-    return span_of(NULL, 0);
+struct health_facts survey_health_facts(const struct survey *survey, struct disk_space disk) {
+    return (struct health_facts){
+        .info = buffer_span(&survey->info),
+        .map = survey->map,
+        .myself = survey->myself,
+        .stuck_ms = survey_stuck_ms(survey),
+        .disk_size_bytes = disk.size_bytes,
+        .disk_free_bytes = disk.free_bytes,
+    };
 }

@@ -17,8 +17,10 @@
 #define TARN_SERVER_SURVEY_H
 
 #include "base/io/disk.h"
+#include "base/io/disk_probe.h"
 #include "base/io/loop.h"
 #include "core/cluster/map/map_view.h"
+#include "core/health/health_rules.h"
 #include "node/server/info/tally.h"
 #include "node/worker/hot/hot_keys.h"
 
@@ -64,9 +66,9 @@ const struct survey *surveyor_newest(const struct surveyor *surveyor);
 
 /* For how long the slowest worker has not answered. 0: all have answered. */
 int64_t survey_stuck_ms(const struct survey *survey);
-/* Takes the first line from `rest`, which is `info` or an end of it. False: there is none. */
-bool survey_next_line(struct span *rest, struct span *name, struct span *value);
 /* The value of a line of `info`. Its bytes are NULL if there is no such line. */
 struct span survey_field(const struct survey *survey, const char *name);
+/* Returns the input of the health rules, which refers to the survey. */
+struct health_facts survey_health_facts(const struct survey *survey, struct disk_space disk);
 
 #endif

@@ -1,6 +1,7 @@
 #include "node/server/metrics/exposition.h"
 
 #include "base/numbers.h"
+#include "base/protocol/info_fields.h"
 #include "base/utf8.h"
 
 #include <math.h>
@@ -68,17 +69,6 @@ void exposition_add_value(struct exposition *exposition, double value) {
 
 /* ---- samples from INFO ---- */
 
-bool exposition_next_pair(struct span *rest, struct span *name, struct span *value) {
-    if (!span_take_until(rest, '=', name)) {
-        return false;
-    }
-    if (!span_take_until(rest, ',', value)) {
-        *value = *rest;
-        rest->length = 0;
-    }
-    return true;
-}
-
 /* A numbered line of INFO, such as "db0:keys=1,expires=0". Zeroed, it stands for no line. */
 struct line {
     struct span name;
@@ -95,13 +85,8 @@ static struct span find_field(const struct survey *survey, const struct line *li
     if (strcmp(field, METRIC_LINE_NUMBER) == 0) {
         return line->number;
     }
-    struct span rest = line->pairs;
-    for (struct span name, value; exposition_next_pair(&rest, &name, &value);) {
-        if (span_is(name, field)) {
-            return value;
-        }
-    }
-    return survey_field(survey, field);
+    const struct span value = info_find_pair(line->pairs, field);
+    return value.bytes != NULL ? value : survey_field(survey, field);
 }
 
 static void add_from_info(struct exposition *exposition, const struct line *line) {
@@ -132,7 +117,7 @@ static void add_from_info(struct exposition *exposition, const struct line *line
 static void add_from_lines(struct exposition *exposition) {
     const struct span prefix = span_of_string(exposition->metric->lines);
     struct span rest = buffer_span(&exposition->input->survey->info);
-    for (struct line line; survey_next_line(&rest, &line.name, &line.pairs);) {
+    for (struct line line; info_take_line(&rest, &line.name, &line.pairs);) {
         uint64_t number = 0;
         if (span_starts_with(line.name, prefix)) {
             line.number =

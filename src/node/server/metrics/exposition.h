@@ -46,8 +46,4 @@ void exposition_add(struct exposition *exposition, const struct metric_sample *s
 /* Adds the only sample of a row without labels. */
 void exposition_add_value(struct exposition *exposition, double value);
 
-/* Takes the first "name=value" from a list with commas, as INFO's lines have them. False: there is
- * none. */
-bool exposition_next_pair(struct span *rest, struct span *name, struct span *value);
-
 #endif

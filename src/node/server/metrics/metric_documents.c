@@ -1,8 +1,9 @@
 #include "node/server/metrics/metric_documents.h"
 
+#include "core/health/health_rules.h"
 #include "node/server/metrics/metric_table.h"
 
-#define ORIGIN "from the table in src/node/server/metrics/metric_table.c"
+#define ORIGIN "from src/node/server/metrics/metric_table.c and src/core/health/health_rules.c"
 
 /* Grafana's grid. */
 #define GRID_COLUMNS 24
@@ -25,7 +26,84 @@ static void append_member(struct buffer *text, const char *before, struct span v
     append_quoted(text, value);
 }
 
+/* ---- the list of alerts ---- */
+
+#define GENERAL_ALERT "TarnHealthWarning"
+
+typedef void (*alert_writer)(struct buffer *text, const struct metric_alert *alert);
+
+/* Returns the name of the rule's alert, which is empty if it has none. */
+static const char *alert_of(const struct health_rule *rule) {
+    return rule->alert != NULL ? rule->alert : rule->severity == HEALTH_NOTE ? "" : GENERAL_ALERT;
+}
+
+/* Writes an alert that fires for each health rule that names it. Its condition is the end of the
+ * expression. */
+static void write_health_alert(struct buffer *text, struct metric_alert alert, alert_writer write) {
+    struct buffer condition = BUFFER_EMPTY;
+    for (size_t i = 0; i < health_rules_count; i++) {
+        if (strcmp(alert_of(&health_rules[i]), alert.name) == 0) {
+            buffer_format(&condition, "%s%s", condition.length == 0 ? "tarn_health{kind=~\"" : "|",
+                          health_rules[i].code);
+        }
+    }
+    buffer_format(&condition, "\"}%s", alert.condition);
+    buffer_append_byte(&condition, '\0');
+    alert.condition = condition.bytes;
+    write(text, &alert);
+    buffer_free(&condition);
+}
+
+/* Writes the alerts of the table of metrics, and those of the health rules. */
+static void write_alerts(struct buffer *text, alert_writer write) {
+    for (size_t i = 0; i < metric_table_count; i++) {
+        if (metric_table[i].alert.name != NULL) {
+            write(text, &metric_table[i].alert);
+        }
+    }
+    for (size_t i = 0; i < health_rules_count; i++) {
+        const struct health_rule *rule = &health_rules[i];
+        if (rule->alert_duration != NULL) {
+            struct buffer summary = BUFFER_EMPTY;
+            buffer_format(&summary, "%s: %s.", rule->title, rule->explanation);
+            buffer_append_byte(&summary, '\0');
+            const char *severity = rule->severity == HEALTH_CRITICAL ? "critical" : "warning";
+            write_health_alert(text,
+                               (struct metric_alert){rule->alert, "", rule->alert_duration,
+                                                     severity, summary.bytes},
+                               write);
+            buffer_free(&summary);
+        }
+    }
+    write_health_alert(text,
+                       (struct metric_alert){GENERAL_ALERT, METRIC_UNLESS_SPARE, "10m", "warning",
+                                             "The node reports the health warning {{ $labels.kind "
+                                             "}}. Run tarn-cluster check for the remedy."},
+                       write);
+}
+
 /* ---- the manual ---- */
+
+static void append_manual_rules(struct buffer *text) {
+    buffer_append_string(text, "\n## Health rules\n\n"
+                               "[Health rules](health.md#health-rules) explains the severities.\n\n"
+                               "| code | severity | meaning | threshold | alert |\n"
+                               "| --- | --- | --- | --- | --- |\n");
+    for (size_t i = 0; i < health_rules_count; i++) {
+        const struct health_rule *rule = &health_rules[i];
+        buffer_format(text, "| `%s` | %s | %s | ", rule->code, health_severity_name(rule->severity),
+                      rule->title);
+        if (rule->unit != NULL) {
+            buffer_format(text, "%g %s", rule->threshold, rule->unit);
+        }
+        buffer_format(text, " | %s |\n", alert_of(rule));
+    }
+}
+
+static void append_manual_alert(struct buffer *text, const struct metric_alert *alert) {
+    buffer_format(text, "| %s | %s | `%s` | %s |\n", alert->name, alert->severity, alert->condition,
+                  alert->lasting);
+}
 
 static void append_manual_row(struct buffer *text, const struct metric *metric) {
     buffer_format(text, "| `%s` | %s | ", metric->name, metric_type_name(metric->type));
@@ -35,7 +113,7 @@ static void append_manual_row(struct buffer *text, const struct metric *metric) 
     buffer_format(text, " | %s |\n", metric->help);
 }
 
-/* Appends a Markdown table for each group of metrics, and one with the conditions of the alerts. */
+/* Appends a Markdown table for each group of metrics, the health rules, and the alerts. */
 void metrics_print_manual(struct buffer *text) {
     buffer_append_string(
         text,
@@ -55,6 +133,7 @@ void metrics_print_manual(struct buffer *text) {
             append_manual_row(text, &metric_table[i]);
         }
     }
+    append_manual_rules(text);
     buffer_append_string(text,
                          "\n"
                          "## Alerts\n"
@@ -63,39 +142,31 @@ void metrics_print_manual(struct buffer *text) {
                          "\n"
                          "| alert | severity | condition | for |\n"
                          "| --- | --- | --- | --- |\n");
-    for (size_t i = 0; i < metric_table_count; i++) {
-        const struct metric_alert *alert = &metric_table[i].alert;
-        if (alert->name != NULL) {
-            buffer_format(text, "| %s | %s | `%s` | %s |\n", alert->name, alert->severity,
-                          alert->condition, alert->lasting);
-        }
-    }
+    write_alerts(text, append_manual_alert);
 }
 
 /* ---- alerts ---- */
+
+static void append_alert(struct buffer *text, const struct metric_alert *alert) {
+    buffer_format(text, "      - alert: %s\n", alert->name);
+    append_member(text, "        expr: ", span_of_string(alert->condition));
+    buffer_format(text,
+                  "\n        for: %s\n        labels:\n          severity: %s\n"
+                  "        annotations:\n",
+                  alert->lasting, alert->severity);
+    append_member(text, "          summary: ", span_of_string(alert->summary));
+    buffer_format(text,
+                  "\n          description: \"On {{ $labels.instance }}. See %s in "
+                  "docs/operations.md.\"\n",
+                  alert->name);
+}
 
 void metrics_print_alerts(struct buffer *text) {
     buffer_append_string(text,
                          "# Alert rules for Tarn. Name this file in rule_files of Prometheus.\n"
                          "# Generated by `tarn-server --print-alerts` " ORIGIN ".\n"
                          "groups:\n  - name: tarn\n    rules:\n");
-    for (size_t i = 0; i < metric_table_count; i++) {
-        const struct metric_alert *alert = &metric_table[i].alert;
-        if (alert->name == NULL) {
-            continue;
-        }
-        buffer_format(text, "      - alert: %s\n", alert->name);
-        append_member(text, "        expr: ", span_of_string(alert->condition));
-        buffer_format(text,
-                      "\n        for: %s\n        labels:\n          severity: %s\n"
-                      "        annotations:\n",
-                      alert->lasting, alert->severity);
-        append_member(text, "          summary: ", span_of_string(alert->summary));
-        buffer_format(text,
-                      "\n          description: \"On {{ $labels.instance }}. See %s in "
-                      "docs/operations.md.\"\n",
-                      alert->name);
-    }
+    write_alerts(text, append_alert);
 }
 
 /* ---- the dashboard ---- */

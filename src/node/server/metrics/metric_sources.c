@@ -3,9 +3,11 @@
 #include "base/io/clock.h"
 #include "base/io/tls/tls.h"
 #include "base/numbers.h"
+#include "base/protocol/info_fields.h"
 #include "base/units.h"
 #include "core/cluster/map/map_moves.h"
 #include "core/cluster/map/map_sites.h"
+#include "core/health/health_findings.h"
 #include "node/config/parts.h"
 #include "node/server/metrics/disk_trend.h"
 #include "node/server/metrics/exposition.h"
@@ -41,7 +43,7 @@ void source_clock(struct exposition *exposition) {
 void source_options(struct exposition *exposition) {
     const struct span prefix = SPAN_LITERAL(SURVEY_OPTION_PREFIX);
     struct span rest = buffer_span(&exposition->input->survey->info);
-    for (struct span name, value; survey_next_line(&rest, &name, &value);) {
+    for (struct span name, value; info_take_line(&rest, &name, &value);) {
         if (span_starts_with(name, prefix)) {
             name = span_of(name.bytes + prefix.length, name.length - prefix.length);
             exposition_add(exposition,
@@ -349,9 +351,23 @@ void source_certificates(struct exposition *exposition) {
 
 /* ---- the cluster ---- */
 
+static void add_finding(void *exposition, const struct health_finding *finding) {
+    exposition_add(
+        exposition,
+        &(struct metric_sample){.labels = {span_of_string(finding->code),
+                                           span_of_string(health_severity_name(finding->severity))},
+                                .value = 1});
+}
+
+void source_health(struct exposition *exposition) {
+    const struct metric_input *input = exposition->input;
+    const struct health_facts facts = survey_health_facts(input->survey, input->disk_space);
+    health_find(&facts, add_finding, exposition);
+}
+
 void source_weaknesses(struct exposition *exposition) {
     struct span rest = survey_field(exposition->input->survey, "tarn_cluster_weaknesses");
-    for (struct span kind, text; exposition_next_pair(&rest, &kind, &text);) {
+    for (struct span kind, text; info_take_pair(&rest, &kind, &text);) {
         double count = 0;
         number_parse_double(text, &count);
         add_labelled(exposition, kind, count);

@@ -37,6 +37,7 @@ void source_disk_free(struct exposition *exposition);
 void source_disk_seconds_left(struct exposition *exposition);
 void source_certificates(struct exposition *exposition);
 
+void source_health(struct exposition *exposition);
 void source_weaknesses(struct exposition *exposition);
 void source_shard_members(struct exposition *exposition);
 void source_shard_members_in_sync(struct exposition *exposition);

@@ -1,5 +1,6 @@
 #include "node/server/metrics/metric_table.h"
 
+#include "core/health/health_conditions.h"
 #include "node/server/metrics/metric_sources.h"
 
 /* A row begins with name and meaning. Most go on with their field of INFO. */
@@ -24,18 +25,13 @@
 #define OF_HOT_KEY .labels = {{"rank", NULL}, {"db", NULL}, {"slot", NULL}}
 
 #define PANEL(text, grafana_unit) .panel = {.title = (text), .unit = (grafana_unit)}
+#define QUOTED(number) #number
+#define TEXT_OF(number) QUOTED(number)
 #define CRITICAL "critical"
 #define WARNING "warning"
-/* A node that waits to be added, or has been removed, is no cluster in trouble. */
-#define UNLESS_SPARE                                                                               \
-    " unless on (job, instance) "                                                                  \
-    "(redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0)"
 /* A standby node that is cut off has one alert, with its own advice. */
 #define CUT_OFF "tarn_cluster_weaknesses{kind=\"home_unreachable\"} > 0"
 #define UNLESS_CUT_OFF " unless on (job, instance) " CUT_OFF
-/* A cache that may evict is meant to be full. */
-#define IF_NO_EVICTION                                                                             \
-    " and on (job, instance) redis_instance_info{maxmemory_policy=\"noeviction\"}"
 
 const struct metric metric_table[] = {
     {SECTION("Server")},
@@ -68,9 +64,11 @@ const struct metric metric_table[] = {
     {GAUGE("redis_uptime_in_seconds", "Time since startup."), .field = "uptime_in_seconds",
      PANEL("Uptime", "s")},
     {GAUGE("redis_start_time_seconds", "Unix time of startup."), .write = source_start_time,
-     .alert = {"TarnRestarting",
-               "tarn_cluster_recent_restarts > 3 or changes(redis_start_time_seconds[1h]) > 3",
-               "0m", WARNING, "The node has restarted more than three times within an hour."}},
+     .alert =
+         {"TarnRestarting",
+          "tarn_health{kind=\"restarting\"} or changes(redis_start_time_seconds[1h]) > " TEXT_OF(
+              HEALTH_RESTARTS_MAX),
+          "0m", WARNING, "The node has restarted repeatedly within an hour."}},
     {GAUGE("tarn_clock_seconds",
            "Unix time on this node. Subtract the sample's timestamp to get the clock skew."),
      .write = source_clock,
@@ -79,6 +77,9 @@ const struct metric metric_table[] = {
           WARNING,
           "The clock differs from that of Prometheus by {{ $value | printf \"%.0f\" }} seconds."},
      .panel = {"Clock skew", "s", "tarn_clock_seconds{} - timestamp(tarn_clock_seconds{})"}},
+    {GAUGE("tarn_health", "1 for each health rule that applies now."),
+     .labels = {{"kind", NULL}, {"severity", NULL}}, .write = source_health,
+     PANEL("Health rules that apply", "short")},
     {GAUGE("redis_process_id", "Process ID of the server."), .field = "process_id"},
     {COUNTER("redis_cpu_user_seconds_total", "User CPU time."), .field = "used_cpu_user",
      .panel = {"CPU cores in use", "short",
@@ -93,9 +94,6 @@ const struct metric metric_table[] = {
     {GAUGE("tarn_certificate_expires_in_seconds",
            "Time until the server, client or CA certificate expires."),
      .labels = {{"use", NULL}}, .write = source_certificates,
-     .alert = {"TarnCertificateExpiring", "tarn_certificate_expires_in_seconds / 86400 < 14", "5m",
-               WARNING,
-               "The {{ $labels.use }} certificate expires in {{ $value | printf \"%.0f\" }} days."},
      .panel = {"Days until certificates expire", "short",
                "tarn_certificate_expires_in_seconds{} / 86400"}},
 
@@ -124,19 +122,13 @@ const struct metric metric_table[] = {
      .field = "tarn_stops"},
     {GAUGE("tarn_worker_silent_seconds",
            "Time for which a long-running command has kept the worker from reporting its metrics."),
-     .labels = {{"worker", NULL}}, .write = source_silent_workers,
-     .alert = {"TarnWorkerStuck", "tarn_worker_silent_seconds > 10", "0m", CRITICAL,
-               "Worker {{ $labels.worker }} is blocked by a long-running script or command."}},
+     .labels = {{"worker", NULL}}, .write = source_silent_workers},
     {GAUGE("tarn_figures_age_seconds",
            "Age of the metrics in this scrape. It grows while all workers are blocked."),
      .write = source_figures_age},
 
     {SECTION("Clients")},
     {GAUGE("redis_connected_clients", "Open client connections."), .field = "connected_clients",
-     .alert = {"TarnClientsNearLimit",
-               "(redis_connected_clients - (tarn_sentinel_clients or redis_connected_clients * 0)) "
-               "/ redis_config_maxclients > 0.9",
-               "5m", WARNING, "Client connections exceed 90% of maxclients."},
      PANEL("Clients", "short")},
     {GAUGE("tarn_sentinel_clients", "Open connections to the Sentinel ports."),
      .field = "tarn_sentinel_clients"},
@@ -275,21 +267,9 @@ const struct metric metric_table[] = {
 
     {SECTION("Memory")},
     {GAUGE("redis_memory_used_bytes", "Memory in use."), .field = "used_memory",
-     .alert = {"TarnMemoryNearLimit",
-               "(redis_memory_used_bytes - redis_mem_not_counted_for_eviction_bytes) / "
-               "(redis_memory_max_bytes > 0) > 0.9" IF_NO_EVICTION
-               " unless on (job, instance) tarn_cold_enabled == 1",
-               "5m", WARNING, "More than 90% of maxmemory is used, and eviction is disabled."},
      PANEL("Memory in use", "bytes")},
     {GAUGE("redis_memory_max_bytes", "Configured value of maxmemory. 0 means no limit."),
      .field = "maxmemory",
-     .alert = {"TarnReplicaTooSmall",
-               "(redis_memory_used_bytes - redis_mem_not_counted_for_eviction_bytes) / "
-               "(redis_memory_max_bytes > 0) > 1.05 and on (job, instance) "
-               "redis_instance_info{role=\"slave\"}",
-               "5m", WARNING,
-               "The replica's data exceeds its maxmemory. As a primary, it would evict keys or "
-               "reject writes."},
      .panel = {"Share of maxmemory", "percentunit",
                "(redis_memory_used_bytes{} - redis_mem_not_counted_for_eviction_bytes{}) / "
                "(redis_memory_max_bytes{} > 0)"}},
@@ -300,13 +280,6 @@ const struct metric metric_table[] = {
     {GAUGE("tarn_memory_limit_used_bytes",
            "Memory used by all processes in the cgroup, excluding the page cache."),
      .field = "tarn_memory_limit_used",
-     .alert = {"TarnContainerMemory",
-               "tarn_memory_limit_used_bytes / (tarn_memory_limit_bytes > 0) > 0.9 or "
-               "tarn_memory_limit_used_bytes / (tarn_memory_limit_bytes > 0) > 0.75 unless "
-               "(redis_memory_max_bytes > 0) <= 0.9 * tarn_memory_limit_bytes",
-               "1m", CRITICAL,
-               "The container uses {{ $value | humanizePercentage }} of the memory limit at which "
-               "the kernel kills the server."},
      .panel = {"Share of the container's memory limit", "percentunit",
                "tarn_memory_limit_used_bytes{} / (tarn_memory_limit_bytes{} > 0)"}},
     {GAUGE("redis_memory_used_rss_bytes", "Resident memory of the process."),
@@ -393,8 +366,7 @@ const struct metric metric_table[] = {
      .labels = {{"status", "tarn_cold_status"}},
      .alert =
          {"TarnColdKeysFillMemory",
-          "last_over_time(tarn_cold_status{status=\"memory_full\"}[3m])" IF_NO_EVICTION, "5m",
-          WARNING,
+          "last_over_time(tarn_health{kind=\"cold_keys_fill_memory\"}[3m])", "5m", WARNING,
           "maxmemory is filled by keys and by values that are not eligible for tiered storage."}},
     {GAUGE("tarn_cold_keys", "Keys whose value is on disk."), .field = "tarn_cold_keys",
      PANEL("Keys in tiered storage", "short")},
@@ -403,10 +375,6 @@ const struct metric metric_table[] = {
     {GAUGE("tarn_cold_share_bytes",
            "Capacity of tiered storage for live values: two thirds of its disk space limit."),
      .field = "tarn_cold_share_bytes",
-     .alert = {"TarnColdNearLimit",
-               "tarn_cold_bytes >= 0.9 * tarn_cold_share_bytes and tarn_cold_enabled == "
-               "1" IF_NO_EVICTION,
-               "5m", WARNING, "Tiered storage is over 90% full, and eviction is disabled."},
      .panel = {"Tiered storage utilization", "percentunit",
                "tarn_cold_bytes{} / (tarn_cold_share_bytes{} > 0)"}},
     {GAUGE("tarn_cold_dead_bytes",
@@ -541,9 +509,6 @@ const struct metric metric_table[] = {
      .alert = {"TarnWritesRefused", "tarn_log_is_at_max == 1", "1m", CRITICAL,
                "Writes are rejected because the disk is full or log-size-max is reached."}},
     {GAUGE("tarn_disk_log_bytes", "Disk space used by the WAL."), .field = "tarn_disk_log_bytes",
-     .alert = {"TarnLogNearLimit", "tarn_disk_log_bytes / (tarn_disk_max_bytes > 0) > 0.75", "1m",
-               WARNING,
-               "The WAL is near log-size-max, where a primary rejects writes and a replica stops."},
      PANEL("WAL size on disk", "bytes")},
     {GAUGE("tarn_disk_old_log_bytes",
            "Disk space used by log.old/, which holds the node's previous append-only log."),
@@ -571,10 +536,7 @@ const struct metric metric_table[] = {
      .write = source_disk_size},
     {GAUGE("tarn_disk_free_bytes",
            "Free space on the file system that contains the data directory."),
-     .write = source_disk_free,
-     .alert = {"TarnDiskLow", "tarn_disk_free_bytes / tarn_disk_size_bytes < 0.1", "5m", WARNING,
-               "Less than a tenth of the disk is free."},
-     PANEL("Free disk space", "bytes")},
+     .write = source_disk_free, PANEL("Free disk space", "bytes")},
     {GAUGE("tarn_disk_full_in_seconds",
            "Time until the disk is full at the last hour's growth rate. +Inf if usage is not "
            "growing, and in the first minute. Files kept only for point-in-time recovery count as "
@@ -598,20 +560,11 @@ const struct metric metric_table[] = {
      OF_REPLICA, .field = "lag"},
     {GAUGE("tarn_replica_lag_seconds",
            "Age of the oldest write that each replica lacks, to the millisecond."),
-     OF_REPLICA, .field = "lag_ms", IN_MS,
-     .alert = {"TarnReplicaLagging", "tarn_replica_lag_seconds{slave_state=\"online\"} > 5", "2m",
-               WARNING,
-               "Replica {{ $labels.slave_ip }}:{{ $labels.slave_port }} is {{ $value | "
-               "humanizeDuration }} behind."},
-     PANEL("Replication lag", "s")},
+     OF_REPLICA, .field = "lag_ms", IN_MS, PANEL("Replication lag", "s")},
     {GAUGE("tarn_replica_lag_bytes", "Replication lag of each replica in bytes."), OF_REPLICA,
      .field = "lag_bytes"},
     {GAUGE("redis_master_link_up", "On a replica: 1 while the replication link is up."), OF_PRIMARY,
-     .field = "master_link_status",
-     .alert = {"TarnReplicaLinkDown",
-               "redis_master_link_up == 0 and redis_master_sync_in_progress == 0" UNLESS_CUT_OFF,
-               "1m", CRITICAL,
-               "The replica has no link to {{ $labels.master_host }}:{{ $labels.master_port }}."}},
+     .field = "master_link_status"},
     {GAUGE("redis_master_sync_in_progress", "On a replica: 1 during a full sync."), OF_PRIMARY,
      .field = "master_sync_in_progress"},
     {GAUGE(
@@ -669,8 +622,8 @@ const struct metric metric_table[] = {
     {GAUGE("redis_cluster_enabled", "1 if cluster mode is enabled."), .field = "cluster_enabled"},
     {GAUGE("redis_cluster_state", "1 if cluster_state is ok on this node."),
      .field = "cluster_state",
-     .alert = {"TarnClusterDown", "redis_cluster_state == 0" UNLESS_SPARE UNLESS_CUT_OFF, "1m",
-               CRITICAL,
+     .alert = {"TarnClusterDown", "redis_cluster_state == 0" METRIC_UNLESS_SPARE UNLESS_CUT_OFF,
+               "1m", CRITICAL,
                "The cluster is down, as this node sees it. Run tarn-cluster check or, if nodes are "
                "permanently lost, tarn-cluster recover."}},
     {GAUGE("redis_cluster_slots_assigned", "Slots that have an owner."),
@@ -699,7 +652,8 @@ const struct metric metric_table[] = {
            "Number of shards or nodes in the cluster affected by each kind of health warning."),
      .labels = {{"kind", NULL}}, .write = source_weaknesses,
      .alert = {"TarnClusterWeakness",
-               "tarn_cluster_weaknesses{kind!~\".*_differ|home_unreachable\"} > 0" UNLESS_SPARE,
+               "tarn_cluster_weaknesses{kind!~\".*_differ|home_unreachable\"} > 0 "
+               "unless on (job, instance, kind) tarn_health{severity=\"note\"}" METRIC_UNLESS_SPARE,
                "10m", WARNING,
                "The cluster reports the health warning {{ $labels.kind }}. Run tarn-cluster check "
                "for the remedy."},
@@ -719,10 +673,7 @@ const struct metric metric_table[] = {
      .field = "tarn_cluster_quorum"},
     {GAUGE("tarn_shard_write_quorum_lowered_from", "Nodes that a write needed before write-quorum "
                                                    "or min-replicas-to-write was lowered, or 0."),
-     .field = "tarn_cluster_quorum_lowered_from",
-     .alert = {"TarnQuorumLowered",
-               "(tarn_shard_write_quorum_lowered_from > 0) <= redis_connected_slaves + 1", "10m",
-               WARNING, "The write quorum is still lowered, although the shard has enough nodes."}},
+     .field = "tarn_cluster_quorum_lowered_from"},
     {GAUGE("tarn_cluster_recent_restarts", "Restarts of this node in the past hour."),
      .field = "tarn_cluster_recent_restarts"},
     {GAUGE("tarn_cluster_unsafe_scripts",
@@ -780,10 +731,7 @@ const struct metric metric_table[] = {
      PANEL("Promotion possible", "short")},
     {GAUGE("tarn_site_lag_seconds", "On a primary: age of the oldest write that the standby site "
                                     "lacks. On a standby node: age of its data."),
-     .write = source_site_lag_seconds,
-     .alert = {"TarnSiteLagging", "tarn_site_lag_seconds > 5" UNLESS_CUT_OFF, "2m", WARNING,
-               "The standby copy of this shard is {{ $value | humanizeDuration }} behind."},
-     PANEL("Standby lag", "s")},
+     .write = source_site_lag_seconds, PANEL("Standby lag", "s")},
     {GAUGE("tarn_site_lag_bytes",
            "WAL that the standby site, or this standby node, is known to lack."),
      .write = source_site_lag_bytes, PANEL("Standby lag in bytes", "bytes")},
@@ -858,10 +806,7 @@ const struct metric metric_table[] = {
      .field = "tarn_forward_prepared"},
     {GAUGE("tarn_prepared_transaction_age_seconds",
            "Age of the oldest prepared cross-shard transaction on this node."),
-     .field = "tarn_forward_prepared_age_ms", IN_MS,
-     .alert = {"TarnTransactionStuck", "tarn_prepared_transaction_age_seconds > 10", "0m", CRITICAL,
-               "Slots are locked by a cross-shard transaction, and the shard that decides its "
-               "outcome is not responding."}},
+     .field = "tarn_forward_prepared_age_ms", IN_MS},
     {COUNTER("tarn_forward_cross_shard_errors_total",
              "Requests rejected because they cannot run across shards."),
      .field = "tarn_forward_cross_shard_errors"},

@@ -25,6 +25,14 @@ struct metric_label {
 #define METRIC_LINE_NAME "(name)"
 #define METRIC_LINE_NUMBER "(number)"
 
+/* Ends a condition. A node that waits to be added, or has been removed, is no cluster in
+ * trouble. */
+#define METRIC_UNLESS_SPARE                                                                        \
+    " unless on (job, instance) "                                                                  \
+    "(redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0)"
+
+/* An alert that needs the history of metrics, or watches a flag. The alerts with thresholds on a
+ * node's present state come from core/health/health_rules.h. */
 struct metric_alert {
     const char *name;      /* NULL: the row has no alert */
     const char *condition; /* PromQL */

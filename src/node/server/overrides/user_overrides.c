@@ -2,6 +2,7 @@
 
 #include "base/logger.h"
 #include "base/logger_style.h"
+#include "node/config/config_loading.h"
 #include "node/config/config_users.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/startup_logins.h"
@@ -158,4 +159,23 @@ void user_overrides_copy_own(const struct server *server, struct users *own) {
     for (size_t i = 0; i < server->hidden_users.count; i++) {
         users_put(own, user_copy(server->hidden_users.items[i]));
     }
+}
+
+bool user_overrides_list_edits(const struct server *server, config_edit_found found,
+                               void *context) {
+    struct users own;
+    user_overrides_copy_own(server, &own);
+    const bool is_listed = config_edits_list(server->config, &own, found, context);
+    users_free(&own);
+    for (size_t i = 0; is_listed && i < server->hidden_users.count; i++) {
+        const struct user *hidden = server->hidden_users.items[i];
+        const struct user *active =
+            users_find(&node_state(&server->node)->users, span_of_string(hidden->name));
+        /* The default user exists even without a line. */
+        if (strcmp(hidden->name, USER_DEFAULT_NAME) != 0 &&
+            !config_users_are_equal(active, hidden)) {
+            found(context, &(struct pending_edit){"user", hidden->name, "overridden"});
+        }
+    }
+    return is_listed;
 }

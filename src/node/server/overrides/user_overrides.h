@@ -9,6 +9,7 @@
 #ifndef TARN_SERVER_USER_OVERRIDES_H
 #define TARN_SERVER_USER_OVERRIDES_H
 
+#include "node/config/config_edits.h"
 #include "node/server/overrides/server_overrides.h"
 
 /* Appends the user's complete rules, which are the value of an override. Passwords are hashed. */
@@ -28,5 +29,7 @@ void user_overrides_overlay(struct server *server, struct users *fresh);
 struct user *user_overrides_own(const struct server *server, struct span name);
 /* Initializes OWN with copies of all such definitions. */
 void user_overrides_copy_own(const struct server *server, struct users *own);
+/* Calls config_edits_list(), and then reports each user whose own definition an override hides. */
+bool user_overrides_list_edits(const struct server *server, config_edit_found found, void *context);
 
 #endif

@@ -102,12 +102,8 @@ static void edit_found(void *context, const struct pending_edit *edit) {
 static void renewal_run(void *context) {
     struct renewal *renewal = context;
     struct page_edits *edits = renewal->edits;
-    struct config *config = renewal->server->config;
-    struct users own;
-    user_overrides_copy_own(renewal->server, &own);
-    renewal->is_listed = config_edits_list(config, &own, edit_found, renewal->list);
-    users_free(&own);
-    edits->has_files = config_edits_copy_stamps(config, &edits->stamps);
+    renewal->is_listed = user_overrides_list_edits(renewal->server, edit_found, renewal->list);
+    edits->has_files = config_edits_copy_stamps(renewal->server->config, &edits->stamps);
 }
 
 /* Compares the files' metadata with the stamps, on the helper thread. */

@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/cluster/map/map.h"
+#include "core/health/health_findings.h"
 #include "node/server/page/json.h"
 #include "node/server/page/page_edits.h"
 #include "node/server/web/web.h"
@@ -15,13 +16,9 @@
 
 #define PER_MILLE 1000
 
-/* The fields of INFO that the page shows, or judges. */
+/* The fields of INFO that the page shows. */
 static const char *const info_names[] = {
     "aof_enabled",
-    "aof_last_bgrewrite_status",
-    "aof_last_write_status",
-    "cluster_peers_state",
-    "cluster_peers_waiting_for",
     "evicted_keys",
     "keyspace_hits",
     "keyspace_misses",
@@ -32,12 +29,9 @@ static const char *const info_names[] = {
     "maxmemory",
     "maxmemory_policy",
     "mem_not_counted_for_evict",
-    "rdb_last_bgsave_status",
     "role",
-    "tarn_cluster_recent_restarts",
     "tarn_cold_bytes",
     "tarn_cold_dead_bytes",
-    "tarn_cold_enabled",
     "tarn_cold_file_bytes",
     "tarn_cold_keys",
     "tarn_cold_share_bytes",
@@ -49,12 +43,7 @@ static const char *const info_names[] = {
     "tarn_compression_enabled",
     "tarn_compression_saved_bytes",
     "tarn_disk_log_bytes",
-    "tarn_divergence_effects",
     "tarn_double_memory_hit_perc",
-    "tarn_file_losses",
-    "tarn_files_missing",
-    "tarn_forward_prepared_age_ms",
-    "tarn_log_is_at_max",
     "tarn_maxmemory_percent",
     "tarn_memory_limit",
     "tarn_memory_limit_used",
@@ -79,16 +68,23 @@ bool page_viewer_may(const struct page_viewer *viewer, const char *full_name) {
            web_may_run(viewer->server, viewer->user, full_name);
 }
 
-/* Writes how many keys could be evicted under a volatile-* policy, and how many there are. */
-static void write_key_counts(const struct survey *survey, struct buffer *out) {
-    size_t count = 0;
-    const struct tally_database *databases = tally_databases(&survey->tally, &count);
-    uint64_t volatile_keys = 0;
-    for (size_t i = 0; i < count; i++) {
-        volatile_keys += databases[i].volatile_keys;
-    }
-    json_number(out, "volatile_keys", volatile_keys);
-    json_number(out, "keys", survey->tally.sums.keys);
+static void write_finding(void *out, const struct health_finding *finding) {
+    json_open(out, NULL, '{');
+    json_text(out, "code", finding->code);
+    json_text(out, "severity", health_severity_name(finding->severity));
+    json_bool(out, "concerns_cluster", finding->concerns_cluster);
+    json_bytes(out, "title", finding->title);
+    json_bytes(out, "detail", finding->detail);
+    json_bytes(out, "advice", finding->advice);
+    json_close(out, '}');
+}
+
+static void write_health(const struct page_viewer *viewer, struct buffer *out) {
+    const struct health_facts facts =
+        survey_health_facts(viewer->survey, web_disk_space(viewer->server->web));
+    json_open(out, "health", '[');
+    health_find(&facts, write_finding, out);
+    json_close(out, ']');
 }
 
 static void write_info(const struct page_viewer *viewer, struct buffer *out) {
@@ -305,7 +301,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
             json_text(out, "peer_name",
                       page_name_of(viewer->names, &survey->map->nodes[survey->myself]));
         }
-        write_key_counts(survey, out);
+        write_health(viewer, out);
         write_disk(viewer, out);
         page_history_write_samples(history, samples, out);
         write_replicas(viewer->server->replication, out);

@@ -31,7 +31,6 @@ static void write_node(const struct page_viewer *viewer, uint16_t index, struct 
     json_bool(out, "is_primary", map_is_primary(map, index));
     json_bool(out, "is_in_sync", node->is_in_sync);
     json_bool(out, "has_failed", node->has_failed);
-    json_bool(out, "no_failover", node->no_failover);
     json_bool(out, "is_spare", node->listing.is_spare);
     json_bool(out, "has_standalone_port",
               node->ports.standalone != 0 || node->ports.standalone_tls != 0);
@@ -149,8 +148,6 @@ static void write_move(const struct map_move *move, struct buffer *out) {
 static void write_health(const struct survey *survey, struct buffer *out) {
     json_bool(out, "is_ok", span_is(survey_field(survey, "cluster_state"), "ok"));
     json_bytes(out, "leader", survey_field(survey, "tarn_cluster_leader"));
-    json_bytes(out, "weakness", survey_field(survey, "tarn_cluster_weakness"));
-    json_bytes(out, "weaknesses", survey_field(survey, "tarn_cluster_weaknesses"));
 }
 
 /* Writes one unsafe script. A truncated sample key is marked by true. */

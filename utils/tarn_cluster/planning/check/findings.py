@@ -8,7 +8,6 @@ from typing import Dict, Iterator, List, Optional, Tuple
 from ...connection.suggestion import suggest
 from ...model.capacity import Capacity, Fit, capacity_judge
 from ...model.cluster import VOTERS_LEAST, Cluster, living_shards, local_nodes
-from ...model.effort import size_text
 from ...model.fence import COUNT_OPTION, LAG_OPTION, LAG_UNIT, STAGE_UNIT, Stage, stage_of
 from ...model.jobs import Job
 from ...model.node import Node, brief_ranges, count_text, named, parse_peers
@@ -20,28 +19,16 @@ from .. import sharding_choice
 from ..capacity_plans import best_successor, is_safe_value
 from ..placement import FILL, Safety, reassignments, safety_of, syncing_replicas
 from .compression import of_compression
+from .findings_health import describe, health_warnings, of_health
 from .findings_membership import LONE_NODE_WARNING, discard_stray, of_membership, restart_empty
-from .findings_sites import SITE_WARNINGS, of_rescues, of_site_outage, of_standby
+from .findings_sites import of_site_outage, of_standby
 from .findings_users import of_users
-from .forwarding import troubles
-from .surplus import surplus_advice
+from .settings_pending import of_files
+from .surplus import crowding_advice, surplus_advice
 from .trouble import Finding, Trouble, either
 
 CLOCK_SECONDS_MAX = 0.5
-MEMORY_PART_MAX = 0.9
-RESTARTS_PER_HOUR_MAX = 3       # as in the alert TarnRestarting; rotating a secret takes three
-# Sentences of src/core/cluster/member/safety/weakness.c: _of_nodes() and _of_copies() find the same.
-FOUND_HERE = ("The data has a single copy", "The loss of one zone", "The loss of one host",
-              "The disk is full", "The disk fails", "Slots are half moved", "Most of the voters are in")
-# Likewise of_settings(), if our user may read the settings of all nodes.
-FOUND_IN_SETTINGS = "Some nodes have other"
-# The warning of src/node/cluster/link_trials.c. Each node reports only its own connections.
-CANNOT_RECONNECT = "New connections between nodes fail"
-# Health warnings that `status` quotes, and for which `check` has findings of its own.
-ADVISED_HERE = ("The node is joining a cluster", "The cluster was re-created", "No majority of the voters",
-                "A primary has failed", "The write quorum cannot", "The disk is nearly full", "Fewer than three voters",
-                FOUND_IN_SETTINGS, CANNOT_RECONNECT, *SITE_WARNINGS)
-LINK_SECONDS_MAX = 10           # a replica that is new, or moves to another primary, needs a moment
+SETTINGS_DIFFER = ("users_differ", "options_differ")
 # The values of the options that decide what survives a crash, the safest first.
 DURABLE_VALUES = {"appendonly": ("yes", "no"), "appendfsync": ("always", "everysec", "no"), "value-compression": ("yes", "no")}
 CHECK_BUS = "check the server logs, and that its cluster bus port is reachable"
@@ -50,10 +37,10 @@ CHECK_BUS = "check the server logs, and that its cluster bus port is reachable"
 def findings(cluster: Cluster) -> List[Finding]:
     """Returns all problems, the worst first."""
     if cluster.is_single:
-        return [*of_rescues(cluster), *_of_nodes(cluster), *of_settings(cluster), *_of_clocks(cluster)]
+        return [*_of_nodes(cluster), *of_settings(cluster), *_of_clocks(cluster), *of_files(cluster)]
     return of_site_outage(cluster) or of_membership(cluster) or list(dict.fromkeys([
         *_of_shards(cluster), *_of_slots(cluster), *_of_fences(cluster), *_of_databases(cluster), *_of_nodes(cluster),
-        *_of_copies(cluster), *_of_voters(cluster), *_of_warnings(cluster), *_of_clocks(cluster), *troubles(cluster),
+        *_of_copies(cluster), *_of_voters(cluster), *_of_warnings(cluster), *_of_clocks(cluster), *of_files(cluster),
         *of_users(cluster), *of_settings(cluster), *of_standby(cluster)]))
 
 
@@ -89,21 +76,6 @@ def swap_notes(cluster: Cluster) -> List[str]:
             "before you stop one of its nodes."] if primaries else []
 
 
-def sync_notes(cluster: Cluster) -> List[str]:
-    """Names replicas that cannot take over yet. That is normal for a while, so it is no failure."""
-    replicas = [node.address for node in syncing_replicas(cluster)]
-    return [f"Note: these replicas are not in sync yet, and cannot take over: {named(replicas)}"] if replicas else []
-
-
-def divergence_notes(cluster: Cluster) -> List[str]:
-    """Points out the writes that a failover has discarded. sites.replay_notes() covers the standby site."""
-    nodes = [node.address for node in cluster.nodes.values()
-             if not node.is_standby and node.number("tarn_divergence_effects")]
-    cause = "a failover, or a sync with a primary that lacked them," if cluster.is_single else "a failover"
-    return [f"Note: {cause} discarded writes of {named(nodes)}, which may include acknowledged ones. They were saved in "
-            "divergence files. See: tarn-log diverged list"] if nodes else []
-
-
 def kept_file_notes(cluster: Cluster) -> List[str]:
     """Lists the files that keep deleted values until somebody deletes them. A recent divergence has its own note."""
     notes = []
@@ -113,19 +85,6 @@ def kept_file_notes(cluster: Cluster) -> List[str]:
         if names:
             notes.append(f"Note: the data directory of {node.address} has files that were kept for recovery, and may contain "
                          f"deleted values: {', '.join(names)}. Delete them when you no longer need them.")
-    return notes
-
-
-def incident_notes(cluster: Cluster) -> List[str]:
-    """Names the nodes that work now, but keep restarting or had their files deleted. The cause may persist."""
-    notes = []
-    for node in cluster.nodes.values():
-        if (restarts := node.number("tarn_cluster_recent_restarts")) > RESTARTS_PER_HOUR_MAX:
-            notes.append(f"Note: {node.address} has restarted {restarts} times in the past hour. Unless this was planned, "
-                         "check its server log and its memory limit.")
-        if node.number("tarn_file_losses") and not node.number("tarn_files_missing"):
-            notes.append(f"Note: data files of {node.address} were deleted, altered or moved while it was running. They are "
-                         "complete again, but point-in-time recovery may not cover earlier writes. Find the process that did this.")
     return notes
 
 
@@ -177,10 +136,6 @@ def _of_shards(cluster: Cluster) -> Iterator[Finding]:
             yield Finding(Trouble.SHARD_DOWN,
                           f"{count_text(len(primary.slots), 'slot')} down with {primary.address}, the failed primary",
                           _way_out(cluster, shard))
-    for text in _warnings(cluster, "The write quorum cannot"):
-        yield Finding(Trouble.NO_QUORUM, text,
-                      either("restart the missing replicas, or let them finish synchronizing",
-                             "if they are permanently lost: " + cluster.suggest("recover")))
 
 
 def _of_slots(cluster: Cluster) -> Iterator[Finding]:
@@ -312,67 +267,9 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
                           "wait for loading to finish; a restart would start it over")
             continue
         yield from _of_absence(cluster, node, needs_recovery and not node.is_standby)
-        # -1: it has never had a connection.
-        down_seconds = node.number("master_link_down_since_seconds")
-        if down_seconds > LINK_SECONDS_MAX or down_seconds < 0 and not node.number("master_sync_in_progress"):
-            yield Finding(Trouble.REPLICA_DISCONNECTED, f"{node.address} has no connection to its primary",
-                          "check its server log")
-        for name, what in (("aof_last_write_status", "append-only log"), ("rdb_last_bgsave_status", "last snapshot")):
-            if node.info.get(name, "ok") != "ok":
-                retry = ", then run: " + suggest(node.address, cluster.access, "redis-cli", "BGSAVE")
-                yield Finding(Trouble.DISK_FAILS, f"{node.address} could not write its {what}",
-                              "check its server log and its disk" + (retry if name.startswith("rdb") else ""))
-        if node.number("tarn_files_missing"):
-            yield Finding(Trouble.FILES_MISSING,
-                          f"data files of {node.address} were deleted, altered or moved: a restart would lose data",
-                          "keep the node running while it saves them again; if this persists, its server log says what to do")
-        if node.info.get("tarn_log_is_at_max", "0") != "0":
-            yield Finding(Trouble.DISK_FULL, f"{node.address} is rejecting writes: its disk is full",
-                          either("free up disk space on the node", "or delete data, so that a snapshot can trim the append-only log",
-                                 "if the append-only log has reached log-size-max: "
-                                 + cluster.suggest("config", "set", "log-size-max", "SIZE")))
-        yield from _of_room(cluster, node)
-    for node in syncing_replicas(cluster):
-        if node.info.get("aof_last_bgrewrite_status", "ok") != "ok":
-            yield Finding(Trouble.SYNC_UNSAVED, f"{node.address} cannot finish its full sync: it could not save the data",
-                          "check its server log and its disk")
+    yield from of_health(cluster)
     yield from _of_cold_copies(cluster)
     yield from of_compression(cluster)
-
-
-def _more_capacity(cluster: Cluster, option: str) -> str:
-    """Returns the advice to raise a limit, or to add a shard with as many replicas as the others have."""
-    higher = "raise the limit: " + cluster.suggest("config", "set", option, "SIZE")
-    if cluster.is_single:
-        return higher
-    replicas = min((len(shard) - 1 for shard in cluster.shards if shard[0].slots), default=0)
-    return either(higher, "or add a shard: " + cluster.suggest("add", "HOST:PORT", *["--with-replica", "HOST:PORT"] * replicas))
-
-
-def _can_evict(node: Node) -> bool:
-    """Whether eviction keeps the node writable. A volatile policy needs enough keys with an expiration time."""
-    policy = node.info.get("maxmemory_policy", "")
-    keys, expiring = (sum(int(line.get(name, 0)) for line in node.lines("db")) for name in ("keys", "expires"))
-    return policy.startswith("allkeys-") or policy.startswith("volatile-") and keys - expiring < keys * MEMORY_PART_MAX
-
-
-def _of_room(cluster: Cluster, node: Node) -> Iterator[Finding]:
-    """A node that is nearly full. A cache is meant to be full, and so is memory while values can go to disk."""
-    status, limit = node.info.get("tarn_cold_status"), node.number("maxmemory")
-    cold, share = node.number("tarn_cold_bytes"), node.number("tarn_cold_share_bytes")
-    if status == "write_error":
-        yield Finding(Trouble.COLD_FAILS, f"{node.address} cannot write values to its cold-dir",
-                      "check its server log and its disk")
-    elif status != "disk_full" and _can_evict(node):
-        return
-    elif status in ("share_full", "disk_full") or status == "ok" and cold > share * MEMORY_PART_MAX:
-        yield Finding(Trouble.COLD_LOW, f"{node.address} has little room left for values on disk: "
-                      f"{size_text(max(share - cold, 0))} of tiered storage is free",
-                      either("free up disk space on the node", "or " + _more_capacity(cluster, "cold-size-max")))
-    elif status != "ok" and limit and node.number("used_memory") > limit * MEMORY_PART_MAX:
-        yield Finding(Trouble.MEMORY_LOW,
-                      f"{node.address} uses {100 * node.number('used_memory') // limit} % of its maxmemory",
-                      _more_capacity(cluster, "maxmemory"))
 
 
 def _of_cold_copies(cluster: Cluster) -> Iterator[Finding]:
@@ -396,12 +293,14 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
     changed = {move.primary.id for move in moves} | {move.node.primary_id for move in moves}
     incomplete = {node.primary_id for node in cluster.nodes.values() if node.failed and not node.is_standby}
     safeties = safety_of(cluster)
+    syncing = {node.primary_id for node in syncing_replicas(cluster)}
     for primary, *copies in living_shards(cluster):
         safety = safeties[primary.id]
-        add = cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address)
-        if not copies:
-            yield Finding(Trouble.NO_REPLICA, f"{primary.address} has no replica",
-                          cluster.suggest("heal") if primary.id in filled else _start_peers(cluster) or add)
+        if not copies or primary.id in syncing and primary.warns("single_copy"):
+            yield Finding(Trouble.NO_REPLICA, f"{primary.address} has no replica" + (" that is in sync" if copies else ""),
+                          "let its replicas finish synchronizing" if copies else
+                          cluster.suggest("heal") if primary.id in filled else
+                          _start_peers(cluster) or cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address))
             continue
         if not safety.has_spare_copy and primary.id in filled:
             yield Finding(Trouble.QUORUM_NEEDS_ALL, f"the shard of {primary.address} has fewer nodes than cluster-copies, "
@@ -411,22 +310,26 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
                           "cluster-replica-no-failover, so none would take over automatically", suggest(
                               best_successor(primary, copies).address, cluster.access,
                               "redis-cli", "CONFIG", "SET", "cluster-replica-no-failover", "no"))
-        if where := _only_place(cluster, primary, safety):
+    for shard in living_shards(cluster, includes_empty=True):
+        primary, safety = shard[0], safeties[shard[0].id]
+        where, crowd = _only_place(cluster, shard, safety)
+        if len(shard) > 1 and crowd:
             heals = primary.id in changed and not (safety.stand_in and safety.is_surplus_risky)
             yield Finding(Trouble.COPIES_TOGETHER,
-                          f"the shard of {primary.address} would stop with {where} down: too many of its nodes are there",
+                          f"the shard of {primary.address} would stop with {where} down: too many of its nodes are there"
+                          + ("" if primary.slots else ". It has no slots yet; fix this before it gets any"),
                           cluster.suggest("heal") if heals else
-                          surplus_advice(cluster, safety) or f"start a node outside {where}, then run: {add}")
+                          surplus_advice(cluster, safety) or crowding_advice(cluster, shard, crowd, where))
 
 
-def _only_place(cluster: Cluster, primary: Node, safety: Safety) -> str:
-    """The zone or host without which the shard would stop, though its site has others; or nothing."""
-    nodes = cluster.site_nodes(primary.site)
+def _only_place(cluster: Cluster, shard: List[Node], safety: Safety) -> Tuple[str, List[Node]]:
+    """The zone or host without which the shard would stop, though its site has others, and the shard's nodes there."""
+    nodes = cluster.site_nodes(shard[0].site)
     if safety.weak_zone and any(node.zone != safety.weak_zone for node in nodes):
-        return f"zone {safety.weak_zone}"
+        return f"zone {safety.weak_zone}", [node for node in shard if node.zone == safety.weak_zone]
     if safety.weak_host and any(node.address.host != safety.weak_host for node in nodes):
-        return f"host {safety.weak_host}"
-    return ""
+        return f"host {safety.weak_host}", [node for node in shard if node.address.host == safety.weak_host]
+    return "", []
 
 
 def _of_voters(cluster: Cluster) -> Iterator[Finding]:
@@ -497,44 +400,26 @@ def _user_remedy(cluster: Cluster, setting: Setting) -> str:
     return either(*remedies)
 
 
-def _warnings(cluster: Cluster, title: str) -> List[str]:
-    """Returns the health warnings of all nodes that begin with this title. A node that is cut off from the asked
-    node's site is ignored."""
-    return sorted({text for node in cluster.nodes.values() if not node.warns("home_unreachable") or cluster.is_cut_off
-                   for text in node.info.get("tarn_cluster_weakness", "").split(" | ") if text.startswith(title)})
-
-
 def _of_warnings(cluster: Cluster) -> Iterator[Finding]:
-    """Health warnings that only the nodes can detect."""
-    if all(node.info.get(name, "ok") == "ok" for node in cluster.nodes.values()
-           for name in ("aof_last_write_status", "rdb_last_bgsave_status")):
-        # No write has failed, so _of_nodes() finds nothing.
-        for text in _warnings(cluster, "The disk fails"):
-            yield Finding(Trouble.DISK_HANGS, text, "check its server log and its disk")
-    for text in _warnings(cluster, "The disk is nearly full"):
-        yield Finding(Trouble.DISK_LOW, text, "free up disk space on the node")
-    for text in _warnings(cluster, CANNOT_RECONNECT):
-        nodes = [node.address for node in cluster.nodes.values() if text in node.info.get("tarn_cluster_weakness", "")]
-        yield Finding(Trouble.CANNOT_RECONNECT, text.replace("this node", named(nodes), 1),
-                      "before any node restarts, fix the certificates, TLS options, cluster-secret, passwords or "
-                      "masterauth of these nodes or the network between them, or revert their last change")
-    for text in _warnings(cluster, "Fewer than three voters"):
-        is_limited = any(0 < int((node.options or {}).get("cluster-voters", 0)) < VOTERS_LEAST
-                         for node in cluster.nodes.values())
-        yield Finding(Trouble.FEW_VOTERS, text,
-                      (_start_peers(cluster) or _add_replica(cluster))
-                      if len(cluster.site_nodes(cluster.sites.home)) < VOTERS_LEAST and living_shards(cluster) else
-                      cluster.suggest("config", "set", "cluster-voters", 0) if is_limited else
-                      "bring back or replace any failed nodes; the cluster then chooses more voters")
-    for text in (text for text in weaknesses(cluster) if text.startswith(FOUND_IN_SETTINGS)):
-        admin = cluster.access._replace(user="ADMIN")
-        yield Finding(Trouble.UNREADABLE_SETTING_DIFFERS, text, "repeat as a user who may run ACL LIST and CONFIG GET: "
-                      + suggest(cluster.asked or cluster.shards[0][0].address, admin, "tarn-cluster", "check"))
-    for text in weaknesses(cluster):
-        if not text.startswith(ADVISED_HERE):
-            nodes = [node.address for node in cluster.nodes.values() if text in node.info.get("tarn_cluster_weakness", "")]
-            yield Finding(Trouble.OTHER_WARNING, text,
-                          f"check the disk and the server log of {named(nodes)}, and see docs/failures.md")
+    """Health warnings whose remedies depend on the nodes' settings."""
+    for warning, nodes in health_warnings(cluster).items():
+        if warning.code == "few_voters":
+            is_limited = any(0 < int((node.options or {}).get("cluster-voters", 0)) < VOTERS_LEAST
+                             for node in cluster.nodes.values())
+            yield Finding(Trouble.FEW_VOTERS, warning.sentence,
+                          (_start_peers(cluster) or _add_replica(cluster))
+                          if len(cluster.site_nodes(cluster.sites.home)) < VOTERS_LEAST and living_shards(cluster) else
+                          cluster.suggest("config", "set", "cluster-voters", 0) if is_limited else
+                          "bring back or replace any failed nodes; the cluster then chooses more voters")
+        elif warning.code in SETTINGS_DIFFER and not _knows_settings(cluster):
+            yield Finding(Trouble.UNREADABLE_SETTING_DIFFERS, describe(warning, nodes),
+                          "repeat as a user who may run ACL LIST and CONFIG GET: " + suggest(
+                              cluster.asked or cluster.shards[0][0].address, cluster.access._replace(user="ADMIN"),
+                              "tarn-cluster", "check"))
+
+
+def _knows_settings(cluster: Cluster) -> bool:
+    return all(node.users and node.options for node in cluster.nodes.values() if not node.problem)
 
 
 def _of_clocks(cluster: Cluster) -> Iterator[Finding]:
@@ -551,10 +436,10 @@ def _of_clocks(cluster: Cluster) -> Iterator[Finding]:
 
 
 def weaknesses(cluster: Cluster) -> List[str]:
-    """What nodes of Tarn say that the cluster could not survive, without what is found here anyway."""
-    knows_settings = all(node.users and node.options for node in cluster.nodes.values() if not node.problem)
-    found = (*FOUND_HERE, FOUND_IN_SETTINGS) if knows_settings else FOUND_HERE
-    return [text for text in _warnings(cluster, "") if text and not text.startswith(found)]
+    """The health warnings that `status` quotes. Its table and not_survived() already show where the copies are."""
+    shown = {"single_copy", "one_zone", "one_host", "voters_together", "node_failed", "half_moved"}
+    return [warning.sentence if warning.scope == "cluster" else f"{describe(warning, nodes)}: {warning.advice}".removesuffix(": ")
+            for warning, nodes in health_warnings(cluster).items() if warning.severity != "note" and warning.code not in shown]
 
 
 def not_survived(cluster: Cluster) -> List[str]:

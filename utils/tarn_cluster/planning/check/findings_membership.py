@@ -20,19 +20,16 @@ CREATE_AGAIN = ("set `cluster-bootstrap yes` in the config file of every node in
                 "formed an empty cluster, restore a backup, and set the option back to `no`")
 STOP_DRILL = ("if the recovered cluster is a drill with cloned disks, stop it or block its cluster bus. Do not merge a drill, "
               "because its data would replace the original cluster's data")
-# The beginnings of the server's texts: see member_recovery_problem().
-SUPERSEDED = "A recovered cluster has replaced"
-DOUBTED = "A recovered cluster may have started from a copy"
 
 
 def is_superseded(node: Node) -> bool:
     """Whether a recovered cluster has fenced this old node. The node reports that before the `two_clusters` warning."""
-    return node.info.get("tarn_cluster_weakness", "").startswith(SUPERSEDED)
+    return node.warns("superseded")
 
 
 def suspects_drill(node: Node) -> bool:
     """Whether this old node reaches a recovered cluster that may have started from a cloned disk."""
-    return node.info.get("tarn_cluster_weakness", "").startswith(DOUBTED)
+    return node.warns("drill_suspected")
 
 
 def restart_empty(node: Node) -> str:
@@ -127,16 +124,14 @@ def _lacks_replica_login(node: Node) -> bool:
 
 def _end_waiting(cluster: Cluster, node: Node) -> str:
     """Returns the advice for a node that waits for its peers. With cluster-bootstrap no, empty peers wait forever."""
-    create = f"if every node of the cluster has lost its data, {CREATE_AGAIN}"
-    if "no peer belongs to a cluster" in node.waiting_for:
-        return either("if a data directory of the cluster still exists, start its node with it", create)
-    if "to be in sync" in node.waiting_for and _lacks_replica_login(node):
+    if len(cluster.nodes) > 1 and _lacks_replica_login(node):
         return ("the nodes have a password, but neither cluster-secret nor masterauth, so a primary refuses its replicas with "
                 "NOAUTH. Set the same cluster-secret in the config file of every node, and restart them")
     only_joins = not node.keys and (node.options or {}).get("cluster-bootstrap") == "no"
     return either("start all nodes in cluster-peers, with the same list and cluster-secret",
                   "if their cluster has permanently lost most of its nodes: " + cluster.suggest("recover"),
-                  *([create] if only_joins else []))
+                  *(["if a data directory of the cluster still exists, start its node with it",
+                     f"if every node of the cluster has lost its data, {CREATE_AGAIN}"] if only_joins else []))
 
 
 def outsider_finding(cluster: Cluster, node: Node) -> Finding:

@@ -7,13 +7,10 @@ from typing import Iterator, List
 from ...connection.link import NodeError
 from ...model.cluster import Cluster
 from ...model.node import count_text, named
-from ...model.sites import LAG_SECONDS_MAX, SiteShard, is_standby_down, standby_shards, suggest_at, switch_progress
+from ...model.sites import SiteShard, is_standby_down, standby_shards, suggest_at, switch_progress
 from ..placement import reassignments
 from .trouble import Finding, Trouble, either
 
-# The health warnings of src/core/cluster/member/safety/weakness.c that these findings replace.
-SITE_WARNINGS = ("The standby site cannot reach", "This site has restarted", "A switchover is unfinished",
-                 "The standby site has no complete", "The standby site has too few")
 RESTORE_LINK = "restore the link between the sites"
 
 
@@ -77,20 +74,9 @@ def _switchover(cluster: Cluster, advice: str) -> Finding:
                    + switch_progress(list(cluster.nodes.values())), advice)
 
 
-def of_rescues(cluster: Cluster) -> Iterator[Finding]:
-    """Names the nodes that cannot save a rescue snapshot."""
-    source = "the primary" if cluster.is_single else "the cluster"
-    if failing := [node.address for node in cluster.nodes.values() if node.number("tarn_rescue_failing")]:
-        yield Finding(Trouble.RESCUE_FAILS, f"{source} may have lost data. These nodes cannot save their copy in a rescue "
-                      f"snapshot, and replicate nothing until they can: {named(failing)}",
-                      "keep these nodes running, and free up disk space or repair their disks. Up to two earlier rescue "
-                      "snapshots stay until you move or delete them")
-
-
 def of_standby(cluster: Cluster) -> Iterator[Finding]:
     """Returns what would make a promotion fail, or lose more than the latest writes."""
     home, standby = cluster.sites.home, cluster.sites.standby
-    yield from of_rescues(cluster)
     if cluster.sites.is_switching:
         yield _switchover(cluster, either(
             "to wait for it: " + cluster.suggest("site", "switch", home),
@@ -116,7 +102,7 @@ def _of_shard(shard: SiteShard, standby: str, add_node: str) -> Iterator[Finding
         yield Finding(Trouble.NO_STANDBY_COPY, f"site {standby} has no complete copy of {shard.title}, so it cannot be promoted",
                       f"make sure that these nodes run, and let them synchronize: {named(node.address for node in shard.nodes)}"
                       if shard.nodes else add_node)
-    elif shard.lag and shard.lag.seconds > LAG_SECONDS_MAX and not shard.primary.failed:
+    elif shard.lag and shard.primary.warns("standby_lagging"):
         yield Finding(Trouble.STANDBY_LAGGING, f"site {standby} is lagging on {shard.title}: {shard.lag}",
                       "check the bandwidth between the sites, and the disks and server logs of "
                       + named(node.address for node in shard.nodes))

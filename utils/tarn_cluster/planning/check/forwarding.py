@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from typing import Dict, Iterator, List, NamedTuple, Tuple
+from typing import Dict, List, NamedTuple, Tuple
 
 from ...model.cluster import Cluster
 from ...model.effort import size_text
 from ...model.node import SENTINEL, STANDALONE, Node, count_text, named
-from .trouble import Finding, Trouble, either
 
 CLIENTS = {STANDALONE: "Addresses for standalone clients", SENTINEL: "Addresses for Sentinel clients"}
 LINKS_MAX = 12                  # lines of `status`
 CLIENTS_MAX = 5                 # likewise
 NO_PORTS = ("Only cluster-aware clients can use this cluster. To support other clients, start the nodes with "
             "cluster-standalone-port and, optionally, sentinel-port: see docs/one-server.md")
-# A failover ends an open transaction well within this time.
-STUCK_TRANSACTION_MS = 10_000
 
 
 class Peer(NamedTuple):
@@ -126,30 +123,3 @@ def ordering_lines(cluster: Cluster) -> List[str]:
             "  To avoid this, use relaxed order (CLIENT RELAXED ON or cluster-relaxed yes), wrap the pipeline in MULTI, "
             "or use an unsharded database. Relaxed order gives up atomicity and order across shards: see "
             "docs/transactions.md"]
-
-
-def troubles(cluster: Cluster) -> Iterator[Finding]:
-    """What keeps the cluster from looking like one server, each with its remedy."""
-    nodes = _living(cluster)
-    for options in CLIENTS:
-        lacking = [str(node.address) for node in nodes if not node.ports.keys() & options]
-        if 0 < len(lacking) < len(nodes):
-            yield Finding(Trouble.PORT_MISSING, f"other nodes have a {options[0]}, but it is not set on {named(lacking)}",
-                          f"restart each of these nodes with {options[0]}")
-    refused: Dict[str, List[str]] = {}
-    for peer in peers(cluster):
-        if peer.state == "refused" and peer.is_needed:
-            refused.setdefault(f"{peer.to}: {peer.trouble}", []).append(peer.front)
-    for reason, fronts in refused.items():
-        yield Finding(Trouble.FORWARDING_REFUSED, f"{named(fronts)} cannot forward requests to {reason}",
-                      "upgrade that node" if "too old" in reason else
-                      "give all nodes the same secret; the next request then reconnects: "
-                      + cluster.suggest("config", "set", "cluster-secret", "-"))
-    for node in nodes:
-        age_ms = node.number("tarn_forward_prepared_age_ms")
-        if age_ms > STUCK_TRANSACTION_MS:
-            yield Finding(Trouble.TRANSACTION_STUCK,
-                          f"a transaction over shards has pinned slots of {node.address} for {age_ms // 1000:,.0f} s: the "
-                          "slots stay locked until this cross-shard transaction is resolved",
-                          either("restart the shard that CLUSTER TRANSACTIONS lists on that node",
-                                 "if it is permanently lost: " + cluster.suggest("recover")))

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import os
-from typing import Dict, List
+from typing import Dict, Iterator, List, Tuple
 
 from ...model.cluster import Cluster
 from ...model.node import Node, PendingEdit, named
-from ...model.settings import OPTION, USER, accepts_logins_of, shown
+from ...model.settings import USER, accepts_logins_of, shown
+from .trouble import Finding, Trouble, either
 
 # The states of CONFIG PENDING, and how the notes name them.
 _STATES = {"restart": "pending restart", "reload": "pending restart or reload (SIGHUP)",
@@ -16,34 +17,41 @@ _STATES = {"restart": "pending restart", "reload": "pending restart or reload (S
 
 
 def _edit_text(edit: PendingEdit) -> str:
-    """Returns the name of an edited option or user."""
-    return shown(edit.name) if edit.kind == OPTION else f"{USER} {shown(edit.name)}"
+    """Returns the name of an edited option, user or file."""
+    return f"{USER} {shown(edit.name)}" if edit.kind == USER else shown(edit.name)
 
 
 def pending_notes(cluster: Cluster) -> List[str]:
-    """Names the edits that await a restart or reload, the limits among them that seem mistyped, and the files that
-    would prevent a restart."""
-    nodes = sorted(cluster.nodes.values(), key=lambda node: node.address)
-    notes = []
-    for state, title in _STATES.items():
-        groups: Dict[str, List[Node]] = {}
-        for node in nodes:
-            if names := [_edit_text(edit) for edit in node.pending_edits if edit.state == state]:
-                groups.setdefault(", ".join(names), []).append(node)
-        notes += [f"Note: {title} on {named(node.address for node in group)}: {names}" for names, group in groups.items()]
-    tiny: Dict[str, List[Node]] = {}
-    for node in nodes:
-        for edit in node.pending_edits:
-            if edit.state == "too-small":
-                tiny.setdefault(shown(edit.name), []).append(node)
-    notes += [f"Warning: the edited {name} on {named(node.address for node in group)} is below 1 MiB, and probably lacks "
-              "a percent sign or a unit. Correct the config file before a reload or restart"
-              + (", which would evict keys or reject writes." if name == "maxmemory" else ".") for name, group in tiny.items()]
-    notes += [f"Warning: {node.address} may be unable to restart, because the disk with its config file does not respond."
-              for node in nodes if any(edit.state == "unresponsive" for edit in node.pending_edits)]
-    return notes + [f"Warning: {node.address} could not restart, because {shown(edit.name)} is missing, unreadable or "
-                    "invalid. Run `tarn-server --check-config` on that node's config file."
-                    for node in nodes for edit in node.pending_edits if edit.state == "invalid"]
+    """Names the edits that await a restart or reload, and the lines that an override hides."""
+    notes = [f"Note: {title} on {nodes}: {names}" for state, title in _STATES.items() for names, nodes in _edits(cluster, state)]
+    return notes + [f"Note: the cluster's overrides hide these settings in the configuration of {nodes}: {names}\n    "
+                    + either("to keep an override, delete the line or give it the same value, and reload the node",
+                             "to use the line of an option: " + cluster.suggest("config", "reset", "NAME"),
+                             *(["to use the line of a user: " + cluster.suggest("users", "reset", "NAME")]
+                               if f"{USER} " in names else []))
+                    for names, nodes in _edits(cluster, "overridden")]
+
+
+def _edits(cluster: Cluster, state: str) -> List[Tuple[str, str]]:
+    """Returns each list of names that have this state of CONFIG PENDING, with the nodes that report the list."""
+    groups: Dict[str, List[Node]] = {}
+    for node in sorted(cluster.nodes.values(), key=lambda node: node.address):
+        if names := [_edit_text(edit) for edit in node.pending_edits if edit.state == state]:
+            groups.setdefault(", ".join(names), []).append(node)
+    return [(names, named(node.address for node in group)) for names, group in groups.items()]
+
+
+def of_files(cluster: Cluster) -> Iterator[Finding]:
+    """Files that would prevent a restart, and edited limits that seem mistyped."""
+    for state, text, advice in (
+            ("too-small", "the edited {names} on {nodes} is below 1 MiB, and probably lacks a percent sign or a unit",
+             "correct the config file before a reload or restart"),
+            ("unresponsive", "{nodes} may be unable to restart, because the disk with its config file does not respond",
+             "check that disk"),
+            ("invalid", "{nodes} could not restart, because {names} is missing, unreadable or invalid",
+             "run `tarn-server --check-config` on that node's config file")):
+        for names, nodes in _edits(cluster, state):
+            yield Finding(Trouble.FILE_INVALID, text.format(names=names, nodes=nodes), advice)
 
 
 def _hides_requirepass(node: Node) -> bool:

@@ -6,7 +6,7 @@ from typing import List
 
 from ...model.capacity import capacity_is_worse, capacity_of
 from ...model.cluster import Cluster, local_nodes
-from ...model.node import Node
+from ...model.node import Node, count_text
 from ...model.writability import disk_problem
 from ..placement import Safety, reassignments, safety_of, syncing_replicas
 
@@ -31,6 +31,24 @@ def surplus_advice(cluster: Cluster, safety: Safety) -> str:
     return cluster.suggest("remove", node.address) if _is_removable(cluster, node) else ""
 
 
+def crowding_advice(cluster: Cluster, shard: List[Node], crowd: List[Node], where: str) -> str:
+    """Returns how a shard comes to survive the loss of the zone or host that has the nodes in `crowd`. With a write quorum
+    of W, a failover tolerates only W - 1 missing nodes, however large the shard is. So adding nodes may not be enough."""
+    primary = shard[0]
+    add = cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address)
+    if not 1 < primary.quorum <= len(crowd) or len(shard) <= primary.quorum:
+        return f"start a node outside {where}, then run: {add}"
+    leaver = next((node for node in reversed(crowd) if node is not primary and _is_removable(cluster, node)), None)
+    if not leaver:
+        return (f"a replica must leave {where}. First make sure that the shard's other nodes are in sync, can write, and "
+                "have enough memory")
+    remove = cluster.suggest("remove", leaver.address)
+    reason = f"with write-quorum {primary.quorum}, one {where.split()[0]} may have only {count_text(primary.quorum - 1, 'node')} of a shard"
+    if len(shard) - 1 > primary.quorum:
+        return f"{reason}, so remove one: {remove}"
+    return f"{reason}. Start a node in a {where.split()[0]} that has none of this shard, then run: {add} && {remove}"
+
+
 def surplus_notes(cluster: Cluster) -> List[str]:
     """Names the surplus replicas that do no harm, and that no other shard needs."""
     if not cluster.placement:
@@ -38,7 +56,7 @@ def surplus_notes(cluster: Cluster) -> List[str]:
     donors = {move.node.primary_id for move in reassignments(cluster)}
     notes = []
     for primary_id, safety in safety_of(cluster).items():
-        if safety.is_surplus_risky or primary_id in donors:
+        if safety.is_surplus_risky or primary_id in donors or not cluster.nodes[primary_id].slots:
             continue
         primary = cluster.nodes[primary_id].address
         if safety.stand_in:

@@ -1,7 +1,6 @@
 """The troubles that `check` reports.
 
-Each kind is reported at exactly one place, and has a test that causes it and follows the printed advice.
-tests/tarn_cluster/advice_coverage_test.py enforces both rules, so a new finding needs a new kind and a new test.
+Each kind has a test that causes it and follows the printed advice. tests/tarn_cluster/advice_coverage_test.py enforces that.
 """
 
 from __future__ import annotations
@@ -70,6 +69,7 @@ class Trouble(str, enum.Enum):
     STANDBY_LAGGING = "standby_lagging"
     RESCUE_FAILS = "rescue_fails"
     # Configuration and the standalone port
+    FILE_INVALID = "file_invalid"
     SETTING_DIFFERS = "setting_differs"
     UNREADABLE_SETTING_DIFFERS = "unreadable_setting_differs"
     REVOCATION_NOT_STORED = "revocation_not_stored"
@@ -79,7 +79,7 @@ class Trouble(str, enum.Enum):
     PORT_MISSING = "port_missing"
     FORWARDING_REFUSED = "forwarding_refused"
     TRANSACTION_STUCK = "transaction_stuck"
-    # A Raft log error, or a health warning of another version
+    # Any other health warning. The text has its code.
     OTHER_WARNING = "other_warning"
 
 

@@ -25,7 +25,7 @@ from ...model.settings import (OPTION, USER, Setting, differences, names_of, opt
 from ...model.single_server import read_servers
 from ...planning.capacity_plans import announce, option_shortages
 from ...planning.check.findings import remedy_of
-from ...planning.check.settings_pending import pending_notes, requirepass_warnings
+from ...planning.check.settings_pending import of_files, pending_notes, requirepass_warnings
 from ...planning.option_risks import PERCENT_OPTIONS, option_risks
 from ...planning.quorums import QUORUM_OPTIONS, option_warnings
 from ...planning.settings_overrides import Command, Overrides
@@ -155,7 +155,8 @@ class SettingsRun:
             self.say(f"The {kind}s are the same on {count_text(len(self.nodes) - len(silent), 'node')}.")
         if not self.args.action:
             self._show_overrides(kind, [setting.name for setting in settings])
-        for note in (*pending_notes(self.cluster), *requirepass_warnings(self.cluster)):
+        for note in (*pending_notes(self.cluster), *requirepass_warnings(self.cluster),
+                     *(f"Warning: {finding.text}\n    {finding.command}" for finding in of_files(self.cluster))):
             self._say_named(note)
         for node in silent:
             self.say("Not compared: " + Names([node])(node.problem or f"{node.address} rejected {READ_COMMANDS[kind]}"))

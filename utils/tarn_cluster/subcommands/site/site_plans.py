@@ -7,7 +7,7 @@ from typing import Iterator, List, NamedTuple, Optional, Sequence, Tuple
 from ...model.cluster import Cluster
 from ...model.effort import size_text
 from ...model.node import Node, count_text, named
-from ...model.sites import EPOCH_FLOOR_STEP, LAG_SECONDS_MAX, SiteShard, is_candidate, lag_of, site_shards, standby_shards
+from ...model.sites import EPOCH_FLOOR_STEP, SiteShard, is_candidate, lag_of, site_shards, standby_shards
 from ...model.writability import disk_problem, memory_shortage, shortages
 from ...planning.check.findings import of_settings
 
@@ -41,11 +41,14 @@ def _unsaved_copies(shard: SiteShard, primary: Node) -> Iterator[str]:
                    "toward the write quorum.")
 
 
+SWITCH_LAG_SECONDS_MAX = 5      # writes pause while the standby site catches up
+
+
 def switch_objections(cluster: Cluster) -> Iterator[str]:
     """Returns the reasons against a switchover that --force overrides."""
     for shard in standby_shards(cluster):
-        if not shard.lag or shard.lag.seconds > LAG_SECONDS_MAX:
-            yield f"The lag of {shard.title} is {shard.lag or 'unknown'}. The limit is {LAG_SECONDS_MAX} s."
+        if not shard.lag or shard.lag.seconds > SWITCH_LAG_SECONDS_MAX:
+            yield f"The lag of {shard.title} is {shard.lag or 'unknown'}. The limit is {SWITCH_LAG_SECONDS_MAX} s."
         yield from (f"{text}." for node in shard.nodes for text in shortages(node, shard.primary))
         yield from _unsaved_copies(shard, shard.primary)
     for finding in of_settings(cluster):

@@ -17,10 +17,9 @@ from ...model.sites import status_lines as site_lines
 from ...model.versions import version_notes
 from ...planning import capacity_plans, unsafe_scripts
 from ...planning.check import compression
-from ...planning.check.findings import (divergence_notes, findings, growth_notes, incident_notes, kept_file_notes, quorum_notes,
-                                        swap_notes, sync_notes, unsharded_notes)
+from ...planning.check.findings import findings, growth_notes, kept_file_notes, quorum_notes, swap_notes, unsharded_notes
+from ...planning.check.findings_health import health_notes
 from ...planning.check.findings_users import user_notes
-from ...planning.check.risk_notes import risk_notes
 from ...planning.check.settings_pending import pending_notes, requirepass_warnings
 from ...planning.check.site_notes import rescue_notes, setup_notes
 from ...planning.check.surplus import surplus_notes
@@ -84,11 +83,10 @@ class StatusRun(Run):
         self.use_names(cluster)
         said = [*site_lines(cluster), *version_notes(cluster), *asynchronous_notes(cluster),
                 *unsharded_notes(cluster), *growth_notes(cluster),
-                *incident_notes(cluster), *intended_quorum_notes(cluster), *surplus_notes(cluster),
-                *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *sync_notes(cluster),
-                *divergence_notes(cluster), *kept_file_notes(cluster),
+                *intended_quorum_notes(cluster), *surplus_notes(cluster),
+                *lowered_quorum_notes(cluster), *quorum_notes(cluster), *swap_notes(cluster), *kept_file_notes(cluster),
                 *user_notes(cluster), *compression.compression_notes(cluster),
-                *capacity_plans.replica_notes(cluster), *unsafe_scripts.check_notes(cluster), *risk_notes(cluster),
+                *capacity_plans.replica_notes(cluster), *unsafe_scripts.check_notes(cluster), *health_notes(cluster),
                 *setup_notes(cluster), *rescue_notes(cluster), *pending_notes(cluster), *requirepass_warnings(cluster)]
         for note in said:
             self.say(note)

@@ -23,6 +23,7 @@ from ...planning.check.findings_membership import LONE_NODE_WARNING, outsider_fi
 from ...planning.check.findings_sites import require_leader
 from ...planning.check.forwarding import NO_PORTS, port_lines
 from ...planning.layout import shards_of, with_standby
+from ...planning.placement import zone_warnings
 from ...planning.reassignment import shard_for
 from ..common import heal
 from ..common.atomic_move import AtomicMover, running_moves, why_not_atomic
@@ -459,7 +460,8 @@ class TopologyRun(Run):
                      f"{count_text(sum(anchored.whole_keys.values()), 'key')}.")
         if moves:
             self.say(f"The slots move key by key: {why_not}." if why_not else "The slots move atomically.")
-            for line in (*unsharded_notes(cluster), *sharding_choice.plan_lines(cluster, moves)):
+            for line in (*unsharded_notes(cluster), *sharding_choice.plan_lines(cluster, moves),
+                         *zone_warnings(cluster, {move.target for move in moves})):
                 self.say(line)
         for line in compression.move_warnings(cluster, moves):
             self.say(line)

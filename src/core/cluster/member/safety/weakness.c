@@ -7,101 +7,6 @@
 
 #include <stdio.h>
 
-/* The default of log-segment-size. */
-#define DISK_LOG_BYTES ((uint64_t)64 << 20)
-#define DISK_ENOUGH_PARTS 10
-
-/* A sentence is "TITLE (NAMES): EXPLANATION." Clients split a value of INFO at "," and "=" if it
- * has both, so there is no "=". */
-struct kind_row {
-    const char *code;
-    const char *title;
-    const char *explanation; /* and what helps */
-};
-
-static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
-    [WEAKNESS_NO_MAP] =
-        {"no_map", "The node is joining a cluster and has not received the cluster topology yet",
-         NULL},
-    [WEAKNESS_TWO_CLUSTERS] =
-        {"two_clusters",
-         "The cluster was re-created by CLUSTER OVERRIDE, but the old cluster is still running",
-         "both may accept writes for the same slots, unless the old nodes are fenced. Stop the new "
-         "cluster if it is a drill. Otherwise, merge them: run tarn-cluster recover with a node of "
-         "each. The new cluster's data is kept, and writes that only the old cluster accepted are "
-         "saved in divergence/"},
-    [WEAKNESS_NO_MAJORITY] =
-        {"no_majority", "No majority of the voters is reachable",
-         "failover and cluster topology changes are not possible. If the voters' addresses have "
-         "changed, run CLUSTER MEET on one node with each new address. If the voters are "
-         "permanently lost, run tarn-cluster recover"},
-    [WEAKNESS_SHARD_DOWN] = {"shard_down",
-                             "A primary has failed, and no replica can be promoted without risking "
-                             "the loss of acknowledged writes",
-                             "its slots are unavailable until it returns. If it is permanently "
-                             "lost, run tarn-cluster recover"},
-    [WEAKNESS_NO_QUORUM] =
-        {"no_quorum", "The write quorum cannot be reached",
-         "clients of this shard get NOQUORUM or NOREPLICAS errors. Start the missing "
-         "replicas. If they are permanently lost, run tarn-cluster recover"},
-    [WEAKNESS_DISK_FULL] = {"disk_full",
-                            "The disk is full, or the append-only log has reached log-size-max",
-                            "an affected primary rejects writes, and an affected replica falls "
-                            "behind. Free some disk space, delete data, or raise log-size-max"},
-    [WEAKNESS_DISK_FAILS] =
-        {"disk_fails", "The disk fails with I/O errors",
-         "an affected primary rejects writes, and an affected replica falls "
-         "behind. See the node's server log for the error. A disk that does not "
-         "respond also counts as failing"},
-    [WEAKNESS_DISK_LOW] = {"disk_low", "The disk is nearly full",
-                           "snapshots and writes will soon fail. Free some disk space"},
-    [WEAKNESS_HALF_MOVED] =
-        {"half_moved", "Slots are half moved",
-         "a slot migration is unfinished, so clients get ASK and TRYAGAIN errors. If no tool is "
-         "still migrating the slots, run tarn-cluster heal"},
-    [WEAKNESS_FEW_VOTERS] =
-        {"few_voters", "Fewer than three voters",
-         "automatic failover is not possible if the voting node fails. Run at least three nodes"},
-    [WEAKNESS_VOTERS_TOGETHER] =
-        {"voters_together", "Most of the voters are in one zone or on one host",
-         "automatic failover is not possible if that zone or host fails. Add nodes in a third zone "
-         "or on a third host, or lower cluster-voters"},
-    [WEAKNESS_SINGLE_COPY] = {"single_copy", "The data has a single copy",
-                              "no replica is in sync, so losing the primary would lose its data. "
-                              "Start or add a replica"},
-    [WEAKNESS_ONE_ZONE] = {"one_zone", "The loss of one zone would stop a shard",
-                           "too many of the shard's nodes are in the same zone. Run tarn-cluster "
-                           "check for advice, or add nodes in another zone"},
-    [WEAKNESS_ONE_HOST] = {"one_host", "The loss of one host would stop a shard",
-                           "too many of the shard's nodes are on the same host. Run tarn-cluster "
-                           "check for advice, or add nodes on another host"},
-    [WEAKNESS_USERS_DIFFER] = {"users_differ", "Some nodes have other users than the rest",
-                               "their ACLs differ, so they may reject clients that other nodes "
-                               "accept. Run tarn-cluster users to see the differences"},
-    [WEAKNESS_OPTIONS_DIFFER] = {"options_differ", "Some nodes have other options than the rest",
-                                 "critical options differ, so these nodes store or serve data "
-                                 "differently. Run tarn-cluster config to see the differences"},
-    [WEAKNESS_HOME_UNREACHABLE] =
-        {"home_unreachable", "The standby site cannot reach a leader in the home site",
-         "this node's data may be stale. Check the home site and the link to it. If the home site "
-         "is lost, run tarn-cluster site promote"},
-    [WEAKNESS_AWAITS_CONTACT] =
-        {"site_awaits_contact", "This site has restarted and cannot reach the other site",
-         "no primary is elected, because the other site may have been promoted. Restore the link "
-         "or, if that site was not promoted, run tarn-cluster site detach"},
-    [WEAKNESS_SWITCHOVER] = {"switchover_unfinished", "A switchover is unfinished",
-                             "the cluster depends on both sites until it ends. Run tarn-cluster "
-                             "check for the cause, or tarn-cluster site switch to turn back"},
-    [WEAKNESS_NO_STANDBY_COPY] =
-        {"no_standby_copy", "The standby site has no complete and reachable copy of a shard",
-         "losing the home site could lose the shard's data. Check the link between the sites, "
-         "start or add a standby node, or wait for its full sync"},
-    [WEAKNESS_FEW_STANDBY_NODES] =
-        {"few_standby_nodes", "The standby site has too few nodes for a shard",
-         "it needs write-quorum nodes to accept writes after a promotion, and at least two to keep "
-         "a copy during a full sync. Start the missing nodes, or run tarn-cluster site add"},
-};
-
 /* ---- finding ---- */
 
 static struct weakness *add(struct weaknesses *found, enum weakness_kind kind) {
@@ -153,12 +58,14 @@ static bool has_several_zones(const struct map *map) {
     return false;
 }
 
-/* Finds what a shard with slots lacks: a primary, its write quorum, or copies that stand apart. */
+/* Finds what a shard lacks: a primary, its write quorum, or copies that stand apart. A shard
+ * without slots has no data to lose, but its copies must stand apart before it gets any. */
 static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool has_zones,
                           struct weaknesses *found) {
     const struct map *map = view->map;
     const struct map_shard *place = &map->shards[shard];
-    if (map->nodes[place->primary].has_failed) {
+    const bool has_slots = place->slots > 0;
+    if (has_slots && map->nodes[place->primary].has_failed) {
         add_shard(found, WEAKNESS_SHARD_DOWN, map, shard);
     }
     if (view->nodes[place->primary].is_away) {
@@ -177,7 +84,7 @@ static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool
     }
     const struct shard_safety safety = shard_safety_of(&copies);
     const bool lacks_quorum = copies.count < place->quorum;
-    if (!safety.has_quorum && (lacks_quorum || running <= min_replicas)) {
+    if (has_slots && !safety.has_quorum && (lacks_quorum || running <= min_replicas)) {
         struct weakness *weakness = add_shard(found, WEAKNESS_NO_QUORUM, map, shard);
         size_t length = weakness == NULL ? 0 : strlen(weakness->name);
         if (weakness != NULL) {
@@ -188,7 +95,9 @@ static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool
         }
     }
     if (!safety.is_redundant) {
-        add_shard(found, WEAKNESS_SINGLE_COPY, map, shard);
+        if (has_slots) {
+            add_shard(found, WEAKNESS_SINGLE_COPY, map, shard);
+        }
         return;
     }
     if (has_zones && safety.weak_zone != MAP_NOBODY) {
@@ -228,10 +137,6 @@ static void find_differences(const struct weakness_view *view, struct weaknesses
             add_node(found, WEAKNESS_OPTIONS_DIFFER, &view->map->nodes[i]);
         }
     }
-}
-
-bool weakness_disk_is_low(uint64_t free_bytes, uint64_t disk_bytes, uint64_t data_bytes) {
-    return free_bytes < disk_bytes / DISK_ENOUGH_PARTS && free_bytes < DISK_LOG_BYTES + data_bytes;
 }
 
 /* Two nodes share the largest thing that the cluster has several of: a zone, or else a host. */
@@ -367,7 +272,7 @@ void weakness_find(const struct weakness_view *view, struct weaknesses *found) {
     }
     find_disks(view, found);
     for (uint16_t shard = 0; shard < view->map->nodes_count; shard++) {
-        if (view->map->shards[shard].epoch != 0 && view->map->shards[shard].slots > 0) {
+        if (view->map->shards[shard].epoch != 0) {
             find_in_shard(view, shard, has_zones, found);
         }
     }
@@ -484,7 +389,7 @@ bool weakness_write_title(const struct weaknesses *list, enum weakness_kind kind
     if (weakness_count(list, kind) == 0) {
         return false;
     }
-    buffer_append_string(text, kind_rows[kind].title);
+    buffer_append_string(text, health_rules[kind].title);
     write_names(list, kind, text);
     return true;
 }
@@ -494,8 +399,8 @@ bool weakness_write_kind(const struct weaknesses *list, enum weakness_kind kind,
     if (!weakness_write_title(list, kind, text)) {
         return false;
     }
-    if (kind_rows[kind].explanation != NULL) {
-        buffer_format(text, ": %s", kind_rows[kind].explanation);
+    if (health_rules[kind].explanation != NULL) {
+        buffer_format(text, ": %s", health_rules[kind].explanation);
     }
     buffer_append_byte(text, '.');
     return true;
@@ -515,7 +420,7 @@ void weakness_write(const struct weaknesses *list, struct buffer *text) {
 
 void weakness_write_counts(const struct weaknesses *list, struct buffer *text) {
     for (enum weakness_kind kind = 0; kind < WEAKNESS_KINDS; kind++) {
-        buffer_format(text, "%s%s=%zu", kind == 0 ? "" : ",", kind_rows[kind].code,
+        buffer_format(text, "%s%s=%zu", kind == 0 ? "" : ",", health_rules[kind].code,
                       weakness_count(list, kind));
     }
 }

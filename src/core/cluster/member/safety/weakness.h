@@ -5,12 +5,13 @@
  *   weakness_follow()  that, and the time -> what has lasted long enough to be told, or is over
  *   weakness_write()   sentences for people; weakness_write_counts(): numbers for programs
  *
- * Pure functions. Each kind is a row of the table in weakness.c.
+ * Pure functions. Each kind is a row of the table in core/health/health_rules.h.
  */
 #ifndef TARN_MEMBER_WEAKNESS_H
 #define TARN_MEMBER_WEAKNESS_H
 
 #include "core/cluster/member/member.h"
+#include "core/health/health_rules.h"
 
 /* Of more at a time, some are not told. */
 #define WEAKNESSES_MAX 256
@@ -23,34 +24,6 @@
 /* A switchover normally ends sooner. */
 #define WEAKNESS_SWITCHOVER_MS 30000
 #define WEAKNESS_NAME_BYTES (MAP_NAME_BYTES + 48)
-/* Stands between two sentences, and in none of them. */
-#define WEAKNESS_SEPARATOR " | "
-
-/* In the order in which they are told. Failures come first, except those of sites. */
-enum weakness_kind {
-    WEAKNESS_NO_MAP,
-    WEAKNESS_TWO_CLUSTERS,
-    WEAKNESS_NO_MAJORITY,
-    WEAKNESS_SHARD_DOWN,
-    WEAKNESS_NO_QUORUM,
-    WEAKNESS_DISK_FULL,
-    WEAKNESS_DISK_FAILS,
-    WEAKNESS_DISK_LOW,
-    WEAKNESS_HALF_MOVED,
-    WEAKNESS_FEW_VOTERS,
-    WEAKNESS_VOTERS_TOGETHER,
-    WEAKNESS_SINGLE_COPY,
-    WEAKNESS_ONE_ZONE,
-    WEAKNESS_ONE_HOST,
-    WEAKNESS_USERS_DIFFER,
-    WEAKNESS_OPTIONS_DIFFER,
-    WEAKNESS_HOME_UNREACHABLE,
-    WEAKNESS_AWAITS_CONTACT,
-    WEAKNESS_SWITCHOVER,
-    WEAKNESS_NO_STANDBY_COPY,
-    WEAKNESS_FEW_STANDBY_NODES,
-    WEAKNESS_KINDS,
-};
 
 struct weakness {
     enum weakness_kind kind;
@@ -91,10 +64,6 @@ struct weakness_view {
 void weakness_find(const struct weakness_view *view, struct weaknesses *found);
 /* Returns how many weaknesses of this kind the list has. */
 size_t weakness_count(const struct weaknesses *list, enum weakness_kind kind);
-
-/* A node with so little free disk could not save its data again, or begin a new file of the log. A
- * tenth of the disk is always enough, since some nodes never save. */
-bool weakness_disk_is_low(uint64_t free_bytes, uint64_t disk_bytes, uint64_t data_bytes);
 
 /* ---- over time ---- */
 

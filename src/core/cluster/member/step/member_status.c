@@ -46,13 +46,15 @@ static bool is_held_up(const struct member *member) {
 }
 
 /* Returns why this node takes no part in its cluster or serves no keys, or a warning about a drill,
- * or NULL. */
-static const char *problem_of(const struct member *member) {
+ * or NULL. `code` becomes the code of that health rule, or NULL. */
+static const char *problem_of(const struct member *member, const char **code) {
     if (member->raft->problem.length != 0) {
+        *code = "raft_log_fails";
         return member->raft->problem.bytes;
     }
     const char *problem = member_identity_problem(member);
-    return problem != NULL ? problem : member_recovery_problem(member);
+    *code = "fenced";
+    return problem != NULL ? problem : member_recovery_problem(member, code);
 }
 
 void member_status_read(const struct member *member, struct member_status *status) {
@@ -65,6 +67,8 @@ void member_status_read(const struct member *member, struct member_status *statu
     }
     const struct map_shard *shard = member_shard(member);
     const struct profile_verdict *verdict = &member_self(member)->verdict;
+    const char *problem_code = NULL;
+    const char *problem = problem_of(member, &problem_code);
     *status = (struct member_status){
         .id = member->file.id,
         .group = member->file.group,
@@ -82,7 +86,8 @@ void member_status_read(const struct member *member, struct member_status *statu
         .applied = log.applied,
         .lease_until_ms = member->lease->lease_until_ms,
         .unknown_messages = member->step->unknown_messages,
-        .problem = problem_of(member),
+        .problem = problem,
+        .problem_code = problem_code,
         .quorum = shard == NULL ? 0 : shard->quorum,
         .weakness = member->warnings->weakness_text.length <= 1
                         ? NULL

@@ -2,33 +2,25 @@
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
-import { sampleAt, sum, withNames } from "./model.js";
+import { sampleAt, sum, warns, withNames } from "./model.js";
 import { icon, link, remark, section, table } from "./parts.js";
 
 const ROWS_MAX = 12;
 const CLIENTS_MAX = 5;
 
 /**
- * Whether a refused link blocks requests. tarn-cluster check has the same rule.
- * @param {Model} model
- * @param {ForwardPeer} peer
- */
-export function isBlocking(model, peer) {
-    const owner = model.members.find((member) => member.id === peer.id);
-    return peer.state === "refused" && (!owner?.shard || (owner.facts?.is_primary && owner.shard.ranges.length > 0));
-}
-
-/**
  * Returns the level, state and explanation of a link. A closed link to a working node is only idle, because the next
  * request opens it again.
  * @param {Model} model
+ * @param {Member} front
  * @param {ForwardPeer} peer
  * @returns {[Level, string, string]}
  */
-function linkState(model, peer) {
+function linkState(model, front, peer) {
     const trouble = withNames(model, format.readable(peer.trouble));
     if (peer.state !== "down") {
-        return [peer.state === "up" ? "good" : isBlocking(model, peer) ? "danger" : "note", peer.state, trouble];
+        const isBlocking = peer.state === "refused" && warns(front.report, "forwarding_refused");
+        return [peer.state === "up" ? "good" : isBlocking ? "danger" : "note", peer.state, trouble];
     }
     if (model.members.find((member) => member.id === peer.id)?.facts?.has_failed) {
         return ["note", "down", "the node has failed"];
@@ -44,7 +36,7 @@ function linkState(model, peer) {
  */
 function peerRow(model, front, peer) {
     const owner = model.members.find((member) => member.id === peer.id);
-    const [level, state, explanation] = linkState(model, peer);
+    const [level, state, explanation] = linkState(model, front, peer);
     return [
         [
             element("span.route", {}, link(front), " to ", owner ? link(owner) : `node ${peer.id.slice(0, 8)}`),

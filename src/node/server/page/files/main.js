@@ -7,7 +7,7 @@ import { eventsSection } from "./events.js";
 import * as format from "./format.js";
 import { forwardingSection, orderingSection } from "./forwarding.js";
 import { healthSection, judge } from "./health.js";
-import { GROUP_SLOTS, Memory, PERIOD_MS, SLOTS } from "./model.js";
+import { GROUP_SLOTS, Memory, PERIOD_MS, SLOTS, warns } from "./model.js";
 import { detailsSection, nodesSection, replicasSection } from "./nodes.js";
 import { sitesSection } from "./sites.js";
 import { slotsSection } from "./slots.js";
@@ -58,7 +58,7 @@ function sections(shown) {
     const members = single ? [single] : shown.members;
     const keys = { source: usageSource, usage: mergeUsage(usageSource.lines, members), members };
     const sites = !single && sitesSection(shown);
-    const areSitesUrgent = cluster?.sites?.is_switching || cluster?.weaknesses.includes("home_unreachable=1");
+    const areSitesUrgent = cluster?.sites?.is_switching || warns(self.report, "home_unreachable");
     return [
         healthSection(shown),
         element("div", {}, view.member && detailsSection(shown, view.member), areSitesUrgent && sites),
@@ -68,7 +68,7 @@ function sections(shown) {
         clientsSection(view, members),
         patternsSection(shown, view, keys),
         element("div.pair", {}, largestSection(view, keys), hotKeysSection(view, members)),
-        shown.shards.length > 0 ? nodesSection(shown, view) : replicasSection(self.report?.replicas ?? []),
+        shown.shards.length > 0 ? nodesSection(shown, view) : replicasSection(self.report),
         element("div", {}, !areSitesUrgent && sites),
         element("div", {}, cluster && slotsSection(shown, view, cluster)),
         element("div", {}, cluster && movesSection(shown, view, cluster)),

@@ -20,6 +20,13 @@ export const sum = (values) => values.reduce((total, value) => total + value, 0)
 export const slotCount = (ranges) => sum(ranges.map(([first, last]) => last - first + 1));
 
 /**
+ * Whether one of these health rules applies to the node.
+ * @param {NodeReport | undefined} report
+ * @param {string[]} codes
+ */
+export const warns = (report, ...codes) => Boolean(report?.health?.some(({ code }) => codes.includes(code)));
+
+/**
  * Returns what to add to a node's times to get those of the serving node. A difference below one period may be network
  * delay, and is ignored.
  * @param {number} nodeNowMs

@@ -2,8 +2,7 @@
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
-import { LAG_WARNING_MS } from "./health.js";
-import { sampleAt, slotCount, withNames } from "./model.js";
+import { sampleAt, slotCount, warns, withNames } from "./model.js";
 import { chip, gauge, icon, link, remark, section, table } from "./parts.js";
 import { isReady, siteLag } from "./sites.js";
 
@@ -38,13 +37,17 @@ function stateOf(model, member) {
     return facts?.is_in_sync ? ["good", "in sync"] : ["warning", "not in sync"];
 }
 
-/** @param {Replica | undefined} replica */
-function lagCell(replica) {
+/**
+ * @param {Replica | undefined} replica
+ * @param {NodeReport | undefined} primary
+ */
+function lagCell(replica, primary) {
     if (replica === undefined) {
         return format.UNKNOWN;
     }
     const text = replica.follows ? format.lag(replica.lag_ms) : "syncing";
-    return replica.lag_ms >= LAG_WARNING_MS || !replica.follows ? stateCell(["warning", text]) : text;
+    const isSlowest = !primary?.replicas?.some((other) => other.follows && other.lag_ms > replica.lag_ms);
+    return (isSlowest && warns(primary, "replica_lagging")) || !replica.follows ? stateCell(["warning", text]) : text;
 }
 
 /**
@@ -72,7 +75,7 @@ function nodeRow(model, shard, member) {
         sample ? [format.percent(Math.min(busy, 1)), gauge(busy)] : format.UNKNOWN,
         sample ? format.count(sample.keys) : format.UNKNOWN,
         !facts?.is_primary && (lag ? format.lag(lag.ms)
-            : lagCell(shard.members[0].report?.replicas?.find((replica) => replica.id === member.id))),
+            : lagCell(shard.members[0].report?.replicas?.find((replica) => replica.id === member.id), shard.members[0].report)),
     ];
 }
 
@@ -90,13 +93,14 @@ export function nodesSection(model, view) {
 
 /**
  * For a node whose cluster is not shown: the replicas as it knows them itself.
- * @param {Replica[]} replicas
+ * @param {NodeReport | undefined} report
  */
-export function replicasSection(replicas) {
+export function replicasSection(report) {
+    const replicas = report?.replicas ?? [];
     return section("replicas", "Replicas", undefined, replicas.length === 0 ? remark("No replica is connected.") : table(
         [["Address", ""], ["Behind by", ".number"], ["Lag", ".number"]],
         replicas.map((replica) => [[
-            format.address(replica.host, replica.port), format.bytes(replica.lag_bytes), lagCell(replica),
+            format.address(replica.host, replica.port), format.bytes(replica.lag_bytes), lagCell(replica, report),
         ]])));
 }
 

@@ -4,9 +4,6 @@ import { element } from "./dom.js";
 import * as format from "./format.js";
 import { chip, icon, remark, section, table } from "./parts.js";
 
-// As in the alert TarnSiteLagging.
-export const SITE_LAG_WARNING_MS = 5000;
-
 /**
  * Returns the lag that a primary reports for the other site, or that a standby node reports for itself.
  * @param {Member} member

@@ -2,8 +2,7 @@
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
-import { countedMemory, isDiskLow, isNearColdLimit, isNearContainerLimit, isNearMaxmemory } from "./health.js";
-import { sampleAt } from "./model.js";
+import { sampleAt, warns } from "./model.js";
 import { chip, gauge, icon, link, section, table } from "./parts.js";
 
 /** @typedef {import("./dom.js").Child} Child */
@@ -31,13 +30,16 @@ const shareCell = (used, limit, isNear, value = format.bytes(used)) => [
 /** @param {Figures} figures */
 function memoryCell({ info, report }) {
     const limit = Number(info.maxmemory);
-    return limit > 0 ? shareCell(countedMemory(info), limit, isNearMaxmemory(info, report)) : cell(format.bytes(countedMemory(info)), "no maxmemory");
+    const counted = Number(info.used_memory) - Number(info.mem_not_counted_for_evict ?? 0);
+    const isNear = warns(report, "memory_low", "cold_keys_fill_memory", "replica_too_small");
+    return limit > 0 ? shareCell(counted, limit, isNear) : cell(format.bytes(counted), "no maxmemory");
 }
 
 /** @param {Figures} figures */
-function containerCell({ info }) {
+function containerCell({ info, report }) {
     const limit = Number(info.tarn_memory_limit);
-    return limit > 0 ? shareCell(Number(info.tarn_memory_limit_used), limit, isNearContainerLimit(info)) : limit === 0 && "no limit";
+    const isNear = warns(report, "container_memory", "container_unguarded");
+    return limit > 0 ? shareCell(Number(info.tarn_memory_limit_used), limit, isNear) : limit === 0 && "no limit";
 }
 
 /** @param {Figures} figures */
@@ -47,8 +49,9 @@ function evictionsCell({ info, sample }) {
 }
 
 /** @param {Figures} figures */
-function diskCell({ report: { disk } }) {
-    return disk && shareCell(disk.size_bytes - disk.free_bytes, disk.size_bytes, isDiskLow(disk), `${format.bytes(disk.free_bytes)} free`);
+function diskCell({ report }) {
+    const { disk } = report;
+    return disk && shareCell(disk.size_bytes - disk.free_bytes, disk.size_bytes, warns(report, "disk_space"), `${format.bytes(disk.free_bytes)} free`);
 }
 
 /** @param {Figures} figures */
@@ -93,7 +96,7 @@ const COLD_CELLS = {
     "Keys": ({ info, sample }) => cell(format.count(Number(info.tarn_cold_keys)),
         COLD_STATUSES[info.tarn_cold_status ?? ""] ?? (sample ? `of ${format.count(sample.keys)}` : "")),
     "Values": ({ info, report }) => (info.tarn_cold_share_bytes === "0" ? format.bytes(Number(info.tarn_cold_bytes)) :
-        shareCell(Number(info.tarn_cold_bytes), Number(info.tarn_cold_share_bytes), isNearColdLimit(info, report))),
+        shareCell(Number(info.tarn_cold_bytes), Number(info.tarn_cold_share_bytes), warns(report, "cold_low"))),
     "Files": ({ info }) => cell(format.bytes(Number(info.tarn_cold_file_bytes)), `${format.bytes(Number(info.tarn_cold_dead_bytes))} obsolete`),
     "Hits": ({ sample }) => sample && cell(`${format.count(sample.cold_hits)}/s`, `${format.count(sample.commands)} commands/s`),
     "Reads": ({ sample }) => sample && cell(`${format.count(sample.cold_reads)}/s`,

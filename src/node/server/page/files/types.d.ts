@@ -37,14 +37,24 @@ interface NodeReport {
     peer_name?: string;
     /** The same for the nodes that this node cannot reach, by their IDs. */
     unreachable_names?: Record<string, string>;
-    keys?: number;
-    volatile_keys?: number;
+    /** Missing in the report of 0.5.0. */
+    health?: HealthFinding[];
     commands?: CommandCounts[];
     errors?: ErrorCounts[];
     /** Needs the permission for CLIENT LIST. */
     clients?: ClientGroup[];
     /** A node groups its clients only while somebody looks, so its first report lacks them. */
     are_clients_pending?: boolean;
+}
+
+/** As in core/health/health_findings.h. */
+interface HealthFinding {
+    code: string;
+    severity: "critical" | "warning" | "note";
+    concerns_cluster: boolean;
+    title: string;
+    detail: string;
+    advice: string;
 }
 
 /** Of an error code or a command. Rates are moving averages. */
@@ -158,9 +168,6 @@ interface ClusterReport {
     kind: "cluster";
     is_ok: boolean;
     leader: string;
-    /** As tarn_cluster_weakness and tarn_cluster_weaknesses of INFO. */
-    weakness: string;
-    weaknesses: string;
     nodes?: MapNode[];
     sites?: Sites;
     /** By the number of the shard. A has the rank 0. */
@@ -200,7 +207,6 @@ interface MapNode {
     is_primary: boolean;
     is_in_sync: boolean;
     has_failed: boolean;
-    no_failover: boolean;
     is_spare: boolean;
     has_standalone_port: boolean;
     has_sentinel_port: boolean;

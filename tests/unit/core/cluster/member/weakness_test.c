@@ -3,6 +3,7 @@
 #include "core/cluster/map/map_sites.h"
 #include "core/cluster/member/safety/shard_safety.h"
 #include "core/cluster/member/safety/weakness.h"
+#include "core/health/health_conditions.h"
 #include "tests/unit/core/cluster/map/maps.h"
 
 #define ROOM 32
@@ -56,6 +57,18 @@ START_TEST(a_shard_with_copies_in_two_zones_has_no_weakness) {
     fill();
     add_node('c', "10.0.0.3", ""); /* without slots it needs no replica */
     struct weakness_view view = view_of();
+    expect(&view, "");
+}
+END_TEST
+
+START_TEST(a_shard_without_slots_is_judged_only_by_its_zones_and_hosts) {
+    fill();
+    add_node('c', "10.0.0.3", "east");
+    add_node('d', "10.0.0.4", "east");
+    replicate('d', 'c');
+    struct weakness_view view = view_of();
+    expect(&view, "The loss of one zone would stop a shard (10.0.0.3:6379): ");
+    nodes[3].is_away = true;
     expect(&view, "");
 }
 END_TEST
@@ -220,11 +233,11 @@ END_TEST
 
 START_TEST(a_disk_is_low_without_room_for_the_data_and_a_file_of_the_log) {
     const uint64_t gib = (uint64_t)1 << 30;
-    ck_assert(weakness_disk_is_low(0, 100 * gib, 0));
-    ck_assert(!weakness_disk_is_low(gib, 100 * gib, 0));
-    ck_assert(weakness_disk_is_low(gib, 100 * gib, gib));
-    ck_assert(!weakness_disk_is_low(10 * gib, 100 * gib, 50 * gib));
-    ck_assert(!weakness_disk_is_low(0, 0, gib)); /* its size is not known */
+    ck_assert(health_disk_is_low(0, 100 * gib, 0));
+    ck_assert(!health_disk_is_low(gib, 100 * gib, 0));
+    ck_assert(health_disk_is_low(gib, 100 * gib, gib));
+    ck_assert(!health_disk_is_low(10 * gib, 100 * gib, 50 * gib));
+    ck_assert(!health_disk_is_low(0, 0, gib)); /* its size is not known */
     fill();
     struct weakness_view view = view_of();
     nodes[1].is_disk_low = true;
@@ -458,6 +471,7 @@ int main(void) {
         a_shard_with_copies_in_two_zones_has_no_weakness,
         a_shard_whose_replica_is_away_or_not_in_sync_has_a_single_copy,
         copies_in_one_zone_or_on_one_host_are_named,
+        a_shard_without_slots_is_judged_only_by_its_zones_and_hosts,
         a_cluster_whose_nodes_all_name_one_zone_is_judged_by_its_hosts,
         a_majority_of_the_voters_in_one_of_several_zones_is_named,
         two_of_three_copies_in_one_zone_matter_if_there_is_a_write_quorum,

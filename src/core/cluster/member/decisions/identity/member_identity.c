@@ -13,7 +13,6 @@
 /* Node timeouts in which the trunk must elect a leader, before a branch with a leader fences it. */
 #define ELECTION_TIMEOUTS 2
 
-/* utils/tarn_cluster/model/node.py recognizes the beginnings of these texts. */
 #define REFUSED                                                                                    \
     "The other nodes are still connected to another process with this node's ID. This "            \
     "node waits until that process has ended"

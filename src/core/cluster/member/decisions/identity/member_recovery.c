@@ -15,7 +15,6 @@
 #define FENCE_TIMEOUTS 3
 #define ENTRY_BYTES (RAFT_ID_BYTES + 2 * sizeof(uint64_t))
 
-/* utils/tarn_cluster/planning/check/findings_membership.py recognizes how these two texts begin. */
 static const char superseded[] =
     "A recovered cluster has replaced this node's cluster. This node keeps its data, but serves no "
     "keys while the recovered cluster is reachable and serves. To merge the two, run tarn-cluster "
@@ -487,10 +486,15 @@ bool member_recovery_may_follow(const struct member *member, const struct member
            (!peer->is_shunned && !can_elect && lacks_leader(member));
 }
 
-const char *member_recovery_problem(const struct member *member) {
+const char *member_recovery_problem(const struct member *member, const char **code) {
     const struct member_recovery *recovery = member->recovery;
-    return recovery->fence == NULL && member->now_ms < recovery->doubted_until_ms ? doubted
-                                                                                  : recovery->fence;
+    if (recovery->fence != NULL) {
+        *code = recovery->fence == superseded ? "superseded" : "removed_as_lost";
+        return recovery->fence;
+    }
+    const bool is_doubted = member->now_ms < recovery->doubted_until_ms;
+    *code = is_doubted ? "drill_suspected" : NULL;
+    return is_doubted ? doubted : NULL;
 }
 
 const char *member_recovery_fence(const struct member *member) {

@@ -100,7 +100,8 @@ void member_recovery_forget(struct member *member);
 /* Returns why a recovery keeps this node from serving keys, as sentences for the operator, or
  * NULL. Unlike member_fence(), this fence affects neither roles nor replication. */
 const char *member_recovery_fence(const struct member *member);
-/* Returns the text of member_recovery_fence(), or the warning about a possible drill, or NULL. */
-const char *member_recovery_problem(const struct member *member);
+/* Returns the text of member_recovery_fence(), or the warning about a possible drill, or NULL.
+ * `code` becomes the code of that health rule, or NULL. */
+const char *member_recovery_problem(const struct member *member, const char **code);
 
 #endif

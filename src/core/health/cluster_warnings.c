@@ -1,0 +1,38 @@
+#include "core/health/cluster_warnings.h"
+
+#include "base/protocol/info_fields.h"
+#include "core/health/health_rules.h"
+
+struct span cluster_warning_take(struct span *text, const char *separator) {
+    const struct span whole = *text;
+    const struct span mark = span_of_string(separator);
+    for (size_t i = 0; i < whole.length; i++) {
+        if (span_starts_with(span_of(whole.bytes + i, whole.length - i), mark)) {
+            *text = span_of(whole.bytes + i + mark.length, whole.length - i - mark.length);
+            return span_of(whole.bytes, i);
+        }
+    }
+    *text = span_of_string("");
+    return whole;
+}
+
+bool cluster_warning_find(struct span info, const char *code, struct span *sentence) {
+    struct span sentences = info_find(info, "tarn_cluster_weakness");
+    const struct span problem = info_find(info, "tarn_cluster_problem");
+    if (problem.length > 0) {
+        *sentence = cluster_warning_take(&sentences, WEAKNESS_SEPARATOR);
+        if (span_is(problem, code)) {
+            return true;
+        }
+    }
+    struct span counts = info_find(info, "tarn_cluster_weaknesses");
+    for (struct span kind, count; info_take_pair(&counts, &kind, &count);) {
+        if (!span_is(count, "0")) {
+            *sentence = cluster_warning_take(&sentences, WEAKNESS_SEPARATOR);
+            if (span_is(kind, code)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}

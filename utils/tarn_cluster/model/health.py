@@ -1,0 +1,65 @@
+"""The health warnings of a server. Tarn judges itself by the table in src/core/health/health_rules.c."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+PREFIX = "tarn_health_"
+SEPARATOR = " | "
+# INFO health has this field even if no rule applies.
+CHECKED = "tarn_rules_checked"
+
+
+class HealthWarning(NamedTuple):
+    """A rule that applies to a server."""
+
+    code: str
+    severity: str       # critical, warning or note
+    scope: str          # node, or cluster if all nodes report the same and the title names the nodes concerned
+    title: str
+    detail: str = ""
+    advice: str = ""
+
+    @property
+    def sentence(self) -> str:
+        """The warning as the server log has it."""
+        return f"{self.title}: {self.advice}." if self.advice else f"{self.title}."
+
+
+def parse_health(info: Mapping[str, str]) -> dict[str, HealthWarning]:
+    """Returns the warnings by their codes. Without INFO health, these are only the ones of INFO cluster."""
+    if CHECKED in info:
+        found = (HealthWarning(name.removeprefix(PREFIX), *value.split(SEPARATOR)[:5])
+                 for name, value in info.items() if name.startswith(PREFIX))
+    else:
+        found = _of_redis(info) if "redis_version" in info and "tarn_version" not in info else _of_cluster(info)
+    return {warning.code: warning for warning in found}
+
+
+def _of_cluster(info: Mapping[str, str]) -> Iterator[HealthWarning]:
+    """Each count that is not 0 has a sentence. One more sentence comes first if the node itself has a problem. Tarn 0.5.0
+    gives that problem no code, so it counts as the most severe one."""
+    pairs = (pair.partition("=") for pair in info.get("tarn_cluster_weaknesses", "").split(","))
+    codes = [code for code, _, count in pairs if count not in ("", "0")]
+    sentences = list(filter(None, info.get("tarn_cluster_weakness", "").split(SEPARATOR)))
+    if len(sentences) > len(codes):
+        yield HealthWarning(info.get("tarn_cluster_problem", "fenced"), "critical", "node", "The node has a problem",
+                            advice=sentences.pop(0))
+    for code, sentence in zip(codes, sentences or codes):
+        title, _, advice = sentence.removesuffix(".").partition(": ")
+        yield HealthWarning(code, "warning", "cluster", title, advice=advice)
+
+
+def _of_redis(info: Mapping[str, str]) -> Iterator[HealthWarning]:
+    """Redis and Valkey have no health rules, so only the failures that their INFO states are found."""
+    limit = int(info.get("maxmemory", 0))
+    for code, title, applies in (
+            ("log_fails", "The append-only file cannot be written", info.get("aof_last_write_status") == "err"),
+            ("snapshot_failed", "The last snapshot failed", info.get("rdb_last_bgsave_status") == "err"),
+            ("memory_low", "Memory is full",
+             info.get("maxmemory_policy") == "noeviction" and 0 < limit <= int(info.get("used_memory", 0))),
+            ("replica_disconnected", "The replica has no connection to its primary",
+             info.get("master_link_down_since_seconds", "0") != "0" and info.get("master_sync_in_progress") == "0")):
+        if applies:
+            yield HealthWarning(code, "critical", "node", title, advice="check its server log")
