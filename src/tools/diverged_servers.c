@@ -397,11 +397,8 @@ static bool identify(struct diverged_servers *servers, struct diverged_server *s
     servers->is_cluster = span_is(field_of(reply.text, "cluster_enabled"), "1");
     const struct span sharded = field_of(reply.text, "tarn_cluster_sharded_databases");
     if (!database_set_parse(&servers->sharded, &sharded, 1)) {
-        uint64_t count =
-            STORE_DATABASES_MAX; /* Earlier versions have a threshold, or no unsharded databases. */
-        number_parse_unsigned(field_of(reply.text, "tarn_cluster_databases"), &count);
-        database_set_fill(&servers->sharded,
-                          count < STORE_DATABASES_MAX ? (uint32_t)count : STORE_DATABASES_MAX);
+        /* Other servers have no unsharded databases. */
+        database_set_fill(&servers->sharded, STORE_DATABASES_MAX);
     }
     return request_capabilities(servers, server);
 }

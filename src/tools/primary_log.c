@@ -52,8 +52,7 @@ static bool send_all(struct primary_log *log, struct buffer *out) {
 
 /* ---- the beginning ---- */
 
-/* Tells the primary which effects this program can read. Without that, the primary ends the link at
- * the first effect that version 0.1.0 does not know. An error is left to the handshake, which
+/* Tells the primary which effects this program can read. An error is left to the handshake, which
  * explains it. */
 static bool features_tell(struct primary_log *log) {
     char features[TEXT_BYTES];

@@ -17,17 +17,6 @@ static void expect_full(struct server server, const char *command) {
     redisFree(client);
 }
 
-/* Returns a new connection's first error, or its reply to the command that follows AUTH. */
-static struct reply_text ask_after_auth(const struct server *server, const char *command) {
-    redisContext *client = server_connect(server);
-    struct reply_text reply = client_ask(client, "AUTH secret");
-    if (strcmp(reply.bytes, "+OK") == 0) {
-        reply = client_ask(client, command);
-    }
-    redisFree(client);
-    return reply;
-}
-
 START_TEST(sentinel_clients_have_their_own_limit) {
     struct server node = face_start("--workers 1");
     redisContext *admin = server_connect(&node);
@@ -81,10 +70,6 @@ START_TEST(a_node_at_its_descriptor_limit_accepts_links_among_refused_clients) {
            tls_format("CLUSTER SETSLOT 7365 IMPORTING %s", node_id(&nodes[0]).bytes).text);
     expect_soon(source, "+OK",
                 tls_format("MIGRATE 127.0.0.1 %d {c}key 0 60000 AUTH secret", nodes[1].port).text);
-    /* Version 0.2.0 begins a link with a bare AUTH. A client gets no further than that. */
-    eventually_part(ask_after_auth(&nodes[1], "REPLCONF capa eof").bytes, "+OK");
-    ck_assert_str_eq(ask_after_auth(&nodes[1], "PING").bytes, FULL);
-    EXPECT(admin, "+OK", "CONFIG SET cluster-secret other");
     expect_full(nodes[1], "AUTH secret");
     expect_full(nodes[1], "SET REPLCONF 1");
     for (size_t i = 0; i < UNIT_COUNT(idle); i++) {

@@ -299,19 +299,19 @@ START_TEST(a_front_repeats_only_what_cannot_have_changed_anything) {
     const struct false_owner owner = false_owner_begin(&nodes[OWNER], &nodes[FRONT]);
     redisContext *client = standalone_connect(&nodes[FRONT]);
     client_send(client, "SET a 1");
-    redisFree(false_owner_accept(&owner, "-ERR Unrecognized REPLCONF option: tarn-forward\r\n"));
-    EXPECT_NEXT(client, text_of("-ERR The request was not executed because 127.0.0.1:%d cannot "
-                                "serve its keys: the node runs an earlier version of Tarn that "
-                                "does not support request forwarding. Upgrade the node",
-                                owner.port)
-                            .bytes);
+    redisFree(false_owner_accept(&owner, "-NOPERM no\r\n"));
+    expect_next_part(client,
+                     text_of("-ERR The request was not executed because 127.0.0.1:%d cannot "
+                             "serve its keys: the node refuses the link",
+                             owner.port)
+                         .bytes);
 
     /* The front rests before it dials that node again. */
     struct pollfd ready[] = {{.fd = owner.listener, .events = POLLIN},
                              {.fd = client->fd, .events = POLLIN}};
     client_send(client, "INCR a");
     for (struct patience patience = PATIENCE; poll(ready, 2, -1) > 0 && ready[0].revents == 0;) {
-        expect_next_part(client, "earlier version");
+        expect_next_part(client, "refuses the link");
         patience_wait(&patience, "the node does not connect again");
         client_send(client, "INCR a");
     }
@@ -419,6 +419,7 @@ START_TEST(an_owner_serves_only_members) {
     const struct reply_text origin = text_of("capa tarn-origin-%s%040d999999", id.bytes, 0);
     const struct reply_text request = text_of("REPLCONF tarn-forward 1 %s", origin.bytes);
     redisContext *link = server_connect(primary);
+    EXPECT_PART(link, "too old for this cluster", "REPLCONF tarn-forward 1");
     EXPECT_PART(link, "-ERR syntax", "REPLCONF tarn-forward 1 capa tarn-origin-0");
     ck_assert_str_eq(client_ask(link, request.bytes).bytes, "+OK");
     node_expect_soon(primary, "served_links:1", "INFO forwarding");

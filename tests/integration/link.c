@@ -130,7 +130,9 @@ void replica_connect(struct replica *replica, const struct server *server) {
     char words[128];
     snprintf(words, sizeof(words), "REPLCONF listening-port %d", 7000 + replica->node_id[0]);
     ck_assert_str_eq(client_ask(client, words).bytes, "+OK");
-    ck_assert_str_eq(client_ask(client, "REPLCONF capa eof capa psync2").bytes, "+OK");
+    ck_assert_str_eq(
+        client_ask(client, "REPLCONF capa eof capa psync2 capa " HANDSHAKE_FEATURES "14").bytes,
+        "+OK");
     snprintf(words, sizeof(words), "REPLCONF " HANDSHAKE_WORD " %d %s", MESSAGE_VERSION, nonce);
     struct reply_text answer = client_ask(client, words);
     struct handshake_answer of_primary;

@@ -527,6 +527,7 @@ START_TEST(links_end_for_which_no_log_begins) {
     redisContext *tool = server_connect(&server);
     redisContext *replica = server_connect(&server);
     client_send(tool, "SYNC");
+    EXPECT(replica, "+OK", "REPLCONF capa tarn-features=14");
     EXPECT_PART(replica, "+TARN", "REPLCONF tarn-link 1 00112233445566778899aabbccddeeff");
     char keepalive = 0;
     client_receive(tool, &keepalive, 1);
@@ -606,7 +607,10 @@ START_TEST(handshake_is_refused_unless_it_is_as_it_should_be) {
     EXPECT(client, "-ERR syntax error", "REPLCONF listening-port");
     EXPECT(client, "-ERR value is not an integer or out of range", "REPLCONF listening-port x");
     EXPECT(client, "-ERR Unrecognized REPLCONF option: other", "REPLCONF other 1");
-    EXPECT(client, "+OK", "REPLCONF ip-address 10.0.0.1 listening-port 7000");
+    EXPECT(client, "+OK", "REPLCONF ip-address 10.0.0.1 listening-port 7000 capa tarn-features=13");
+    EXPECT_PART(client, "-ERR This replica runs a version of Tarn before 0.5.0. Upgrade",
+                "REPLCONF tarn-link 1 00112233445566778899aabbccddeeff");
+    server_expect_log(&server, "Rejected replica 127.0.0.1:7000, which runs a version");
     EXPECT(client, "+PONG", "PING");
     redisFree(client);
     server_stop(&server);
@@ -621,6 +625,7 @@ START_TEST(replicas_that_are_too_many_are_told_so) {
     redisContext *links[REPLICATION_LINKS_MAX];
     for (uint64_t i = 0; i < REPLICATION_LINKS_MAX; i++) {
         links[i] = server_connect(&server);
+        EXPECT(links[i], "+OK", "REPLCONF capa tarn-features=14");
         EXPECT_PART(links[i], "+TARN", handshake);
         /* Room is counted when the link has been taken over. */
         eventually_int(info_number(client, "replication", "connected_slaves"), ==, i + 1);

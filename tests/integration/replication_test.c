@@ -855,6 +855,8 @@ START_TEST(a_primary_that_speaks_other_versions_is_left_with_a_word_about_them) 
     static const char *const answers[][2] = {
         {"+TARN 2 00112233445566778899aabbccddeeff",
          "the primary uses replication protocol version 2, but this node supports 1"},
+        {"+TARN 1 00112233445566778899aabbccddeeff 13",
+         "the primary runs a version of Tarn before 0.5.0"},
         {"-ERR REPLCONF tarn-link: this node speaks versions 2-3 of the link, the replica 1",
          "the primary refused the connection: ERR REPLCONF tarn-link: this node speaks versions "
          "2-3 of the link"},

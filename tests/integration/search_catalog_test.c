@@ -1,7 +1,6 @@
 /* The definitions of search indexes are data: they survive whatever keys survive, and the indexes
  * follow them. tests/tarn_cluster/module_types_test.py covers undo, restore and Redis replicas. */
 #include "core/store/index_catalog.h"
-#include "tests/integration/link.h"
 #include "tests/integration/replicas.h"
 #include "tests/integration/tarn_log.h"
 
@@ -165,34 +164,6 @@ START_TEST(replicas_get_definitions_by_full_and_partial_syncs) {
 }
 END_TEST
 
-START_TEST(an_older_replica_is_never_sent_a_definition) {
-    struct server server = server_start(OPTIONS, NULL);
-    redisContext *client = server_connect(&server);
-    struct replica *old = replica_new(1);
-    replica_connect(old, &server);
-    replica_catch_up(old, client);
-    EXPECT_PART(client, "Upgrade them first", "FT.CREATE first" SCHEMA);
-    replica_disconnect(old);
-    replica_free(old);
-    expect_soon(client, "+OK", "FT.CREATE first" SCHEMA);
-    old = replica_new(2);
-    replica_connect(old, &server);
-    for (struct patience patience = PATIENCE; server_log_count(&server, "upgrade it") == 0;) {
-        char bytes[4096];
-        replica_say(old);
-        const ssize_t length = recv(old->fd, bytes, sizeof(bytes), MSG_DONTWAIT);
-        if (length > 0) {
-            follower_receive(old->follower, span_of(bytes, (size_t)length), replica_now_ms());
-        }
-        patience_wait(&patience, "the replica was not refused");
-    }
-    replica_disconnect(old);
-    replica_free(old);
-    redisFree(client);
-    server_stop(&server);
-}
-END_TEST
-
 START_TEST(exported_files_bring_definitions_back) {
     static const char *const commands[] = {
         "cp $from/dump.rdb $to",
@@ -312,7 +283,6 @@ int main(void) {
         definitions_survive_restarts_and_reloads,
         flushes_drop_definitions_and_swaps_exchange_them,
         replicas_get_definitions_by_full_and_partial_syncs,
-        an_older_replica_is_never_sent_a_definition,
         exported_files_bring_definitions_back,
         a_definition_that_does_not_parse_can_be_dropped,
         dropping_with_documents_takes_steps_and_needs_write_access,

@@ -79,7 +79,10 @@ uint32_t frames_expect_text(const redisContext *link, const char *part) {
 
 redisContext *link_dial(const struct server *owner) {
     redisContext *link = server_connect(owner);
-    EXPECT(link, "+OK", "REPLCONF tarn-forward 1");
+    /* The owner serves a member in another Raft group, so its own ID will do as the origin. */
+    const struct reply_text request = text_of("REPLCONF tarn-forward 1 capa tarn-origin-%s%040d1",
+                                              client_ask(link, "CLUSTER MYID").bytes, 0);
+    ck_assert_str_eq(client_ask(link, request.bytes).bytes, "+OK");
     return link;
 }
 
@@ -103,10 +106,7 @@ redisContext *false_owner_accept(const struct false_owner *owner, const char *an
     ck_assert_msg(poll(&ready, 1, SERVER_PATIENCE_SECONDS * 1000) == 1, "the front does not dial");
     redisContext *link = redisConnectFd(accept(owner->listener, NULL, NULL));
     redisSetTimeout(link, (struct timeval){.tv_sec = SERVER_PATIENCE_SECONDS});
-    /* Like version 0.3.0, this owner knows no origins. */
     expect_next_part(link, "[REPLCONF tarn-forward 1 capa tarn-origin-");
-    pipeline_send(link, "-ERR Unrecognized REPLCONF option: tarn-forward\r\n");
-    EXPECT_NEXT(link, "[REPLCONF tarn-forward 1]");
     pipeline_send(link, answer);
     return link;
 }

@@ -2,11 +2,9 @@
 
 #include "core/store/features.h"
 
-#define WANTS_IN_1000 5
-
 void features_mix(struct world *world) {
     for (size_t i = 0; i < world->count; i += 3) {
-        world->nodes[i].features = 0;
+        world->nodes[i].features = FEATURES_OLDEST;
     }
 }
 
@@ -24,17 +22,8 @@ static void check(struct world *world, const struct node *node) {
     }
 }
 
-static void want(struct node *node) {
-    if (node->member != NULL && node->features != 0) {
-        member_want_features(node->member, node->features, world_clock(node));
-    }
-}
-
 void features_turn(struct world *world) {
     struct node *node = &world->nodes[world_below(world, world->count)];
-    if (world_below(world, 1000) < WANTS_IN_1000) {
-        want(node);
-    }
     if (node->member != NULL) {
         check(world, node);
     }
@@ -56,9 +45,9 @@ static void upgrade(struct node *node) {
 }
 
 void features_heal(struct world *world) {
-    bool is_used = users(world, 1) > 0;
+    bool is_used = users(world, FEATURES_KNOWN) > 0;
     for (size_t i = 0; i < world->count; i++) {
-        if (is_used && world->nodes[i].features == 0) {
+        if (is_used && world->nodes[i].features == FEATURES_OLDEST) {
             upgrade(&world->nodes[i]);
         }
     }
@@ -68,9 +57,8 @@ void features_rise(struct world *world, uint64_t limit_ms) {
     uint64_t until = world->now_ms + limit_ms;
     for (size_t i = 0; i < world->count && world->broken == NULL; i++) {
         struct node *node = &world->nodes[i];
-        want(node);
         check(world, node);
-        if (node->features == 0) {
+        if (node->features == FEATURES_OLDEST) {
             upgrade(node);
         }
         for (int turn = 0; turn < 100; turn++) {
@@ -78,7 +66,6 @@ void features_rise(struct world *world, uint64_t limit_ms) {
         }
     }
     while (world->broken == NULL && users(world, FEATURES_KNOWN) < world->count) {
-        want(&world->nodes[0]);
         world_turn(world);
         world_that(world, world->now_ms < until, "what all nodes know may be written");
     }

@@ -6,9 +6,9 @@
 
 #include "tests/simulation/cluster_world.h"
 
-/* Gives every third node level 0, as in version 0.1.0. Call it before the nodes start. */
+/* Gives every third node the oldest level. Call it before the nodes start. */
 void features_mix(struct world *world);
-/* At each turn, while there are faults: now and then a node's command needs what is new. */
+/* At each turn, while there are faults: checks the level of one node. */
 void features_turn(struct world *world);
 /* When the faults stop: who was reset or forgotten may not come back to a cluster that writes what
  * it does not know, so it is upgraded. */

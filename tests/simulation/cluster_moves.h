@@ -22,7 +22,7 @@ struct moves_figures {
     uint64_t reads;
 };
 
-/* For a cluster whose shards serve, and whose nodes know FEATURES_MOVES. The world has made one
+/* For a cluster whose shards serve. The world has made one
  * more node, which is not started. */
 struct moves *moves_new(struct world *world);
 /* Adds to the figures. */

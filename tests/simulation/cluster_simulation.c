@@ -562,24 +562,6 @@ static bool run_balancing(uint64_t seed, struct figures *figures) {
 
 /* ---- a cluster whose slots move ---- */
 
-static bool may_move(const struct world *world) {
-    for (size_t i = 0; i < world->count; i++) {
-        if (member_features(world->nodes[i].member).used < FEATURES_MOVES) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static void allow_moves(struct world *world) {
-    uint64_t until = world->now_ms + CALM_MS_MAX;
-    while (world->broken == NULL && !may_move(world)) {
-        member_want_features(world->nodes[0].member, FEATURES_MOVES, world_clock(&world->nodes[0]));
-        world_turn(world);
-        world_that(world, world->now_ms < until, "a new cluster agrees on moves");
-    }
-}
-
 static void move_under_faults(struct world *world, struct figures *figures) {
     struct moves *moves = moves_new(world);
     uint64_t until = world->now_ms + MOVING_MS;
@@ -607,7 +589,6 @@ static bool run_moves(uint64_t seed, struct figures *figures) {
     world->voters = (uint16_t[]){0, 3, 5}[world_below(world, 3)];
     meet_all(world, primaries);
     form_shards(world, primaries);
-    allow_moves(world);
     if (world->broken == NULL) {
         move_under_faults(world, figures);
     }
@@ -668,7 +649,6 @@ static bool run_progress(uint64_t seed, struct figures *figures) {
     world->ends_silent_links = world_below(world, 2) == 0;
     meet_all(world, primaries);
     form_shards(world, primaries);
-    member_want_features(world->nodes[0].member, FEATURES_ONE_SERVER, world_clock(world->nodes));
     await_in_sync(world);
     await_votes(world, CALM_MS_MAX);
     progress_break_node(world);

@@ -68,10 +68,7 @@ static void outlet_send(void *context, const struct raft_id *target, struct span
                member == NULL || !member->handover->hand.is_active ||
                    !member->handover->hand.is_done || node->server.lease.until_ms == 0,
                "a primary's lease ends before anybody hears of its successor");
-    bool is_about_routes = bytes.bytes[1] >= MEMBER_PROBE;
-    node->world->route_messages += is_about_routes;
-    world_that(node->world, !is_about_routes || to == NULL || to->features >= FEATURES_LINKS,
-               "a node of an earlier version gets no message about routes");
+    node->world->route_messages += bytes.bytes[1] >= MEMBER_PROBE;
     if (node->world->observer.sent != NULL && member != NULL) {
         node->world->observer.sent(node->world->observer.context, node, bytes);
     }

@@ -4,7 +4,6 @@
  * What holds at all times is checked at each turn
  *   - of a shard, no two nodes may serve at the same time
  *   - while a lease holds, nobody has succeeded
- *   - a node of an earlier version gets no message about routes
  *   - maps of the same group and index are the same, and no node's goes back: cluster_history.h
  * One thread.
  */

@@ -339,7 +339,6 @@ static void link_open(struct node *replica) {
                    .turn = target_turn,
                    .frame = target_frame},
         .slots = &replica->slots,
-        .features = FEATURES_KNOWN,
         .version = MESSAGE_VERSION,
         .seed = LINK_SEED,
         .now_ms = replica->world->now_ms,

@@ -6,7 +6,7 @@
  *  2. After the missing member has returned, the stand-in is a spare again, and the cluster
  *     survives the loss of any zone. Restarts, failovers and lost disks do not prevent that.
  *  3. A stand-in stays while it is the primary, while its shard is not calm, and if it has
- *     replaced a removed member. It is not recorded while a node has an earlier version.
+ *     replaced a removed member.
  *  4. With write-quorum 2, three nodes keep three voters. Any two of them resume service, and the
  *     last one can be recovered.
  *  5. With write-quorum 1, and after a removal, the voters shrink to one.
@@ -247,8 +247,6 @@ static void reboot_twice(struct run *run) {
     if (!forms(run, run->world->seed % 2 == 0 ? COPIES + 1 : NODES_MAX)) {
         return;
     }
-    world_that(run->world, member_features(run->world->nodes[0].member).used < FEATURES_REPAIRS,
-               "an unused spare does not prevent a downgrade");
     for (int i = 0; i < 2 && run->world->broken == NULL; i++) {
         const struct loan loan = borrow(run);
         bring_up(loan.missing);
@@ -347,21 +345,14 @@ static void keep_the_stand_in_busy(struct run *run) {
     await_release(run, loan);
 }
 
-/* The missing member is removed, or a node has an earlier version. */
+/* The missing member is removed. */
 static void keep_the_stand_in_for_good(struct run *run) {
     struct world *world = run->world;
-    const bool is_mixed = world->seed % 2 == 0;
-    world->nodes[world_below(world, COPIES + 1)].features =
-        is_mixed ? FEATURES_AGING : FEATURES_KNOWN;
     if (!forms(run, COPIES + 1)) {
         return;
     }
     const struct loan loan = borrow(run);
-    if (is_mixed) {
-        bring_up(loan.missing);
-    } else {
-        remove_node(run, loan.missing);
-    }
+    remove_node(run, loan.missing);
     expect_no_release(run, "an ordinary member is not released");
     world_that(world, !map_listings_have_stand_ins(run->map), "no stand-in remains recorded");
     await_writes(run, "the shard works with its new member");

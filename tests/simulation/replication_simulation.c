@@ -980,7 +980,6 @@ static void link_open(struct replica *replica) {
         .slots = &replica->slots,
         .node_id = {(unsigned char)(replica - world->replicas)},
         .version = MESSAGE_VERSION,
-        .features = FEATURES_KNOWN,
         .seed = LINK_SEED,
         .now_ms = world->now_ms,
     });

@@ -705,7 +705,6 @@ static void link_open(struct shard_node *replica) {
                    .frame = target_frame},
         .slots = &replica->slots,
         .version = MESSAGE_VERSION,
-        .features = FEATURES_KNOWN,
         .seed = LINK_SEED,
         .now_ms = clock_of(replica),
     });

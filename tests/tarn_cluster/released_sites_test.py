@@ -62,18 +62,16 @@ class ReleasedSites(PeersCase):
             self.assertEqual(peer.ask("SELECT", 2), "OK")
             self.assertRaises(redis.ResponseError, peer.ask, "SELECT", 1)
 
-    def upgrade_in_turn(self, is_full: bool) -> None:
-        """Replaces each old node. Full overrides are not purged until the last one is gone."""
+    def upgrade_in_turn(self) -> None:
+        """Replaces each old node."""
         writer = self.start_writer()
         for peer in self.peers:
-            if is_full:
-                self.assertIn("limit of 128 KiB", send(self.peers[0], PASSWORD_CHANGE))
             peer.stop(is_graceful=True)
             peer.start()
             self.await_health()
         self.check_writer(writer)
 
-    def check_release(self, commit: str, is_full: bool) -> None:
+    def check_release(self, commit: str) -> None:
         """Starts the cluster of a release, upgrades it if OLD_SERVER is set, and changes a password."""
         self.unpack(commit)
         for peer in self.peers:
@@ -81,7 +79,7 @@ class ReleasedSites(PeersCase):
         self.await_health()
         self.check_contents(commit)
         if "OLD_SERVER" in os.environ:
-            self.upgrade_in_turn(is_full)
+            self.upgrade_in_turn()
         wait_until("the password changes", lambda: send(self.peers[-1], PASSWORD_CHANGE) == "OK")
         for peer in self.peers:
             wait_until("the node has the change", lambda peer=peer: send(peer, "AUTH shop new-password") == "OK")
@@ -89,13 +87,13 @@ class ReleasedSites(PeersCase):
             self.assertEqual(peer.ask("ACL", "USERS"), ["app", "default", "shop"])
 
     def test_the_cluster_of_09edfb0_keeps_its_state_and_frees_its_overrides(self) -> None:
-        self.check_release("09edfb0", is_full=True)
+        self.check_release("09edfb0")
 
     def test_the_cluster_of_cb2a7c6_keeps_its_state_and_its_purge(self) -> None:
-        self.check_release("cb2a7c6", is_full=False)
+        self.check_release("cb2a7c6")
 
     def test_the_cluster_of_8124e0a_keeps_its_state(self) -> None:
-        self.check_release("8124e0a", is_full=False)
+        self.check_release("8124e0a")
 
     def test_a_stand_in_of_version_0_5_is_still_known(self) -> None:
         self.unpack("8124e0a", "stand_in")

@@ -56,7 +56,7 @@ def form(lab: Lab, count: int, slots: list[str], options: str = "") -> list[Node
         node.expect(f"CLUSTER ADDSLOTSRANGE {ranges}", "OK")
     for node in nodes:
         node.expect("CLUSTER INFO", "cluster_state:ok")
-    nodes[0].expect("DEBUG PROBE {x}probe 1", "OK")  # The first use of a feature level waits for the cluster.
+    nodes[0].expect("SET {x}probe 1", "OK")
     use(lab, nodes[0])
     return nodes
 
@@ -373,7 +373,7 @@ def locked(lab: Lab) -> None:
     """The test acts as the coordinator of a cross-shard transaction, and locks the slot of x."""
     link = lab.connect(lab.node.port)
     link.ask("AUTH", "admin", "any")
-    link.tell("REPLCONF tarn-forward 1")
+    link.tell(f"REPLCONF tarn-forward 1 capa tarn-origin-{link.ask('CLUSTER', 'MYID')}{0:040}1")
     words = encode(["", "client", "admin", "127.0.0.1:1", "", "0", "2", "0", "1", "0", "0", "0", "0", "0"],
                    ["", "part", "0"], ["DEL", "x"], ["", "exec", "p", "", ""])  # See step_words.h.
     link.socket.sendall(struct.pack("<IIII", 0, MUX_OPEN << 24, 0, len(words) | MUX_DATA << 24) + words)

@@ -72,11 +72,6 @@ struct call_environment {
     uint64_t misses;
     /* Warms the cold value at the place without a read, if the value was fetched ahead; or NULL. */
     bool (*warm_fetched)(struct call_environment *environment, const struct place *place);
-    /* Requests a feature level that a command needs because of the data that it found. Returns
-     * false, and appends an error, if the level cannot be written now. Without `error`, it only
-     * tells the cluster that the level will be needed soon. NULL: all levels can be written. */
-    bool (*request_level)(void *context, unsigned level, struct buffer *error);
-    void *level_context;
     size_t result_bytes_max; /* of the data that one command may add; 0: no limit. result_size.h */
     bool is_committed;       /* the commands are one shard's part of a committed transaction */
     /* Set while a command runs that may leave the rest of its reply in `long_read`. The caller then

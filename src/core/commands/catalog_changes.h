@@ -1,7 +1,6 @@
 /* Catalog changes: emits the effects that change the index catalog (core/store/index_catalog.h).
  *
- * All workers are stopped. The caller may write, and has checked that FEATURES_SEARCH can be
- * written before it adds a definition. The call needs only its environment.
+ * All workers are stopped. The caller may write. The call needs only its environment.
  */
 #ifndef TARN_COMMANDS_CATALOG_CHANGES_H
 #define TARN_COMMANDS_CATALOG_CHANGES_H

@@ -189,7 +189,7 @@ struct command {
     unsigned (*find_flags)(const struct worker *worker, const struct command *command,
                            const struct span *args, uint32_t args_count);
     unsigned categories;
-    unsigned features; /* level of core/store/features.h that it may write */
+    unsigned features; /* the level that it needs (core/store/features.h); 0: the oldest */
     /* Likewise, where that depends on the arguments; or NULL. */
     unsigned (*find_features)(const struct span *args, uint32_t args_count);
     struct key_spec keys[COMMAND_KEY_SPECS_MAX];

@@ -3,7 +3,6 @@
 #include "base/bytes.h"
 #include "base/varint.h"
 #include "core/store/cold/cold_arrivals.h"
-#include "core/store/features.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/slot_memory.h"
 #include "core/store/stream/stream_type.h"
@@ -207,20 +206,11 @@ enum effect_read_status effect_read(struct span *content, struct effect_record *
     return EFFECT_READ_DONE;
 }
 
-unsigned effect_level(const struct effect *effect) {
-    if (effect->kind == EFFECT_STREAM_ELEMENT &&
-        stream_element_features(effect->field) == FEATURES_AGING) {
-        return FEATURES_AGING;
-    }
-    return effect->kind == EFFECT_VALUE_RESTORE ? value_payload_features(effect->value)
-                                                : effect_kind_find(effect->kind)->features;
-}
-
 unsigned effect_features(struct span content) {
     struct effect_record record;
     unsigned level = 0;
     while (effect_read(&content, &record) == EFFECT_READ_DONE) {
-        unsigned own = effect_level(&record.effect);
+        unsigned own = effect_kind_find(record.effect.kind)->features;
         level = own > level ? own : level;
     }
     return level;

@@ -89,9 +89,7 @@ enum effect_read_status {
  * that the kind has not are empty, 0, or ENTRY_NO_EXPIRY. */
 enum effect_read_status effect_read(struct span *content, struct effect_record *record);
 
-/* The level of core/store/features.h that the effect needs, and the highest one of these
- * entries. */
-unsigned effect_level(const struct effect *effect);
+/* Returns the highest feature level that these entries need. */
 unsigned effect_features(struct span content);
 
 enum effect_replay_status {
@@ -109,9 +107,10 @@ enum effect_replay_status {
  * change: a log may hold entries of each kind. A kind without a key or slot is of node scope. */
 struct effect_kind_row {
     const char *name;
-    uint8_t parts;         /* EFFECT_PART_* */
-    uint8_t flags;         /* EFFECT_FLAG_* of its own that it may have */
-    uint8_t features;      /* level of core/store/features.h from which on nodes know it */
+    uint8_t parts;    /* EFFECT_PART_* */
+    uint8_t flags;    /* EFFECT_FLAG_* of its own that it may have */
+    uint8_t features; /* the level that it needs (core/store/features.h); 0: all nodes know it */
+    bool needs_redis_8_8;  /* earlier versions of Redis cannot represent its result */
     bool keeps_blocks : 1; /* a long value is kept as a block */
     /* The type whose elements this effect adds when a move loads an image, with the element's name
      * as field and its value as value; or 0. Each type of collection has one such effect. */

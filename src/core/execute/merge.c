@@ -3,7 +3,6 @@
 #include "base/memory.h"
 #include "core/commands/catalog_changes.h"
 #include "core/execute/merge_parts.h"
-#include "core/store/features.h"
 #include "core/store/slot_set.h"
 
 struct merge {
@@ -60,10 +59,9 @@ static bool mark_effect(void *context, const struct tail_effect *effect) {
     slot_set_add(&merge->slots, record->slot);
     mark(merge, record->key);
     merge->has_expiring |= merge_parts_is_expiring(&record->effect);
-    merge->has_later_streams |=
-        record->effect.kind == EFFECT_VALUE_RESTORE
-            ? value_payload_type_features(record->effect.value) == FEATURES_STREAMS_8_8
-            : effect_level(&record->effect) == FEATURES_STREAMS_8_8;
+    merge->has_later_streams |= record->effect.kind == EFFECT_VALUE_RESTORE
+                                    ? value_payload_needs_8_8(record->effect.value)
+                                    : effect_kind_find(record->effect.kind)->needs_redis_8_8;
     if (record->effect.kind == EFFECT_KEY_MOVE) {
         mark(merge, record->effect.field);
     }

@@ -12,6 +12,7 @@
 #define TARN_EXECUTE_NEEDS_H
 
 #include "core/execute/queued_command.h"
+#include "core/store/features.h"
 
 /* A generous estimate of what a log record adds to each argument of its command. */
 #define NEEDS_ARGUMENT_OVERHEAD_BYTES 16
@@ -88,11 +89,19 @@ static inline bool needs_has_access(const struct worker *worker,
     return (needs_access(command->command->command, flags) & access) != 0;
 }
 
-/* Returns the feature level that the command may write. A queue has no level of its own, because
- * each command was admitted with its level. */
+/* Returns the feature level that a command without find_features needs. */
+static inline unsigned needs_fixed_level(const struct command *row) {
+    const bool may_write = (row->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0 &&
+                           (row->flags & COMMAND_PUBSUB) == 0;
+    return row->features == 0 && may_write ? FEATURES_OLDEST : row->features;
+}
+
+/* Returns the feature level that the command needs. A queue has no level of its own, because each
+ * command was admitted with its level. */
 static inline unsigned needs_level(const struct command *row, const struct span *args,
                                    uint32_t args_count) {
-    return row->find_features == NULL ? row->features : row->find_features(args, args_count);
+    const unsigned found = row->find_features == NULL ? 0 : row->find_features(args, args_count);
+    return found != 0 ? found : needs_fixed_level(row);
 }
 
 /* NEED_LEASE. Inline, like the next function, because each GET asks. */

@@ -13,7 +13,6 @@
 #include "base/numbers.h"
 #include "core/execute/lua_scopes.h"
 #include "core/execute/lua_tokens.h"
-#include "core/store/features.h"
 
 /* What a Lua variable is known to hold. */
 enum role {
@@ -553,17 +552,12 @@ void script_traits_add_unknown(struct script_traits *traits) {
 void script_traits_add_word(struct script_traits *traits, const struct command_table *commands,
                             struct span word) {
     const struct command_entry *entry = command_table_find(commands, word);
-    unsigned level = 0;
     if (entry != NULL) {
         const struct command *row = entry->command;
         traits->leaves_database |=
             row->databases.first != 0 || (row->rules & RULE_FLUSHES_ALL) != 0;
         traits->has_search |= (row->categories & CATEGORY_SEARCH) != 0;
-        level = row->databases.is_selected ? FEATURES_ONE_SERVER : row->features;
-    } else if (span_is(word, "idmp") || span_is(word, "idmpauto")) {
-        level = FEATURES_STREAMS_8_8; /* Options of XADD. */
     }
-    traits->features = level > traits->features ? level : traits->features;
 }
 
 bool script_traits_uses_server(struct span source) {

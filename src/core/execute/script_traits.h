@@ -53,7 +53,6 @@ struct script_traits {
     bool builds_tags;     /* a literal contains an opening brace */
     bool has_search;      /* an FT command */
     bool leaves_database; /* SELECT, MOVE, COPY, SWAPDB or FLUSHALL */
-    unsigned features;    /* the highest feature level */
 };
 
 /* Analyzes a script or a library. */

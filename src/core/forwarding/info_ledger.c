@@ -32,7 +32,7 @@ static struct span value_of(struct span lines, const char *name) {
     return span_of("", 0);
 }
 
-/* Returns the sender's generation, or -1 for a missing report or one of version 0.2.0. */
+/* Returns the sender's generation, or -1 for a missing report. */
 static int64_t generation_of(const struct info_report *report) {
     struct span lines;
     int64_t generation = 0;
@@ -48,20 +48,6 @@ static bool is_counter(struct span field) {
         "instantaneous_*",        "current_*", "pubsub*", "tracking_*", "*_perc",
         "migrate_cached_sockets", NULL};
     return !info_field_matches(field, gauges);
-}
-
-/* Whether a field counts requests. Version 0.2.0 includes forwarded requests in such fields, and
- * their entry nodes have counted those already. */
-static bool counts_requests(struct span field) {
-    static const char *const fields[] = {"cmdstat_*",
-                                         "errorstat_*",
-                                         "total_commands_processed",
-                                         "total_error_replies",
-                                         "total_net_*",
-                                         "instantaneous_ops_per_sec",
-                                         "*_kbps",
-                                         NULL};
-    return info_field_matches(field, fields);
 }
 
 /* ---- records ---- */
@@ -139,20 +125,9 @@ static void retire_removed(struct info_ledger *ledger, const struct info_report 
     }
 }
 
-/* Replaces a remembered section. `is_corrected` is false for version 0.2.0. */
-static void store_section(struct buffer *stored, struct span lines, bool is_corrected) {
-    buffer_clear(stored);
-    for (struct span field, value; info_take_field(&lines, &field, &value);) {
-        if (is_corrected || !counts_requests(field)) {
-            buffer_append(stored, field.bytes, (size_t)(lines.bytes - field.bytes));
-        }
-    }
-}
-
 /* Remembers the sections that another node has sent. */
 static void store_report(struct info_ledger *ledger, const struct info_report *report) {
     struct info_record *record = record_of(ledger, report->id);
-    const bool is_corrected = generation_of(report) >= 0;
     struct span lines;
     info_find_section(report->text, "server", &lines);
     const struct span run_id = value_of(lines, "run_id");
@@ -162,7 +137,8 @@ static void store_report(struct info_ledger *ledger, const struct info_report *r
     }
     for (int section = 0; section < INFO_SECTIONS; section++) {
         if (info_find_section(report->text, info_section_names[section], &lines)) {
-            store_section(&record->sections[section], lines, is_corrected);
+            buffer_clear(&record->sections[section]);
+            buffer_append_span(&record->sections[section], lines);
         }
     }
 }

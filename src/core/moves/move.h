@@ -52,7 +52,7 @@ struct move_view {
     uint64_t node_timeout_ms;        /* cluster-node-timeout, or 0 */
     struct standby_progress standby; /* read only if the map has a standby site */
     /* The size of the data that this shard must save for each batch that it receives. 0 if it does
-     * not rely on snapshots, or if a source does not know FEATURES_AGING. */
+     * not rely on snapshots. */
     uint64_t snapshot_bytes;
 };
 

@@ -112,10 +112,9 @@ __attribute__((format(printf, 2, 3))) static bool fail(struct feed *feed, const 
 
 /* ---- a replica of an earlier version ---- */
 
-/* Returns whether the replica can read the bytes. No data needs more than FEATURES_AGING. */
-static bool can_read(const struct feed *feed, struct span bytes,
-                     unsigned (*features)(struct span bytes)) {
-    return feed->plan.features >= FEATURES_AGING || feed->plan.features >= features(bytes);
+/* Returns whether the replica can read the content of a record batch. */
+static bool can_read(const struct feed *feed, struct span content) {
+    return feed->plan.features >= FEATURES_KNOWN || feed->plan.features >= effect_features(content);
 }
 
 static bool refuse_version(struct feed *feed, struct buffer *out) {
@@ -402,7 +401,7 @@ static void send_heal(struct feed *feed, struct buffer *out) {
         .history = lineage_current(lineage_of(feed)),
         .slots = feed->wanted,
     };
-    for (size_t i = 0; i < SLOT_SET_BYTES && feed->plan.features >= FEATURES_COLLECTIONS; i++) {
+    for (size_t i = 0; i < SLOT_SET_BYTES; i++) {
         heal.is_outvoted |= (feed->wanted.bits[i] & feed->outvoted.bits[i]) != 0;
     }
     message_write_heal(out, feed->plan.seed, &heal);
@@ -450,9 +449,6 @@ static bool images_step(struct feed *feed, struct buffer *out) {
     case FEED_IMAGE_NOT_YET:
         return false;
     case FEED_IMAGE_CHUNK:
-        if (!can_read(feed, buffer_span(&feed->chunk), image_features)) {
-            return refuse_version(feed, out);
-        }
         send_chunk(feed, out);
         return true;
     case FEED_IMAGE_SLOTS:
@@ -580,7 +576,7 @@ static bool log_step(struct feed *feed, struct buffer *out) {
         return status != OPLOG_READ_END &&
                fail(feed, "%.*s", (int)feed->report.length, feed->report.bytes);
     }
-    if (!can_read(feed, read.content, effect_features)) {
+    if (!can_read(feed, read.content)) {
         return refuse_version(feed, out);
     }
     if (!tell_histories(feed, out)) {
@@ -680,17 +676,13 @@ void feed_limit(struct feed *feed, uint64_t position) {
 }
 
 void feed_compress(struct feed *feed) {
-    feed->compresses_stream = feed->plan.features >= FEATURES_SITES;
+    feed->compresses_stream = true;
 }
 
-bool feed_fetch(struct feed *feed, const struct message_fetch *fetch, uint64_t position) {
-    if (feed->plan.features < FEATURES_COLLECTIONS) {
-        return false;
-    }
+void feed_fetch(struct feed *feed, const struct message_fetch *fetch, uint64_t position) {
     buffer_clear(&feed->fetch);
     message_write_fetch(&feed->fetch, feed->plan.seed, fetch);
     feed->fetch_position = position;
-    return true;
 }
 
 void feed_heal(struct feed *feed, const struct slot_set *slots, bool are_outvoted) {
@@ -704,17 +696,13 @@ void feed_heal(struct feed *feed, const struct slot_set *slots, bool are_outvote
 }
 
 void feed_grant(struct feed *feed, const struct message_grant *grant) {
-    if (feed->plan.features >= FEATURES_MOVES) {
-        feed->owes_grant |= !feed->has_grant || memcmp(grant, &feed->grant, sizeof(*grant)) != 0;
-        feed->has_grant = true;
-        feed->grant = *grant;
-    }
+    feed->owes_grant |= !feed->has_grant || memcmp(grant, &feed->grant, sizeof(*grant)) != 0;
+    feed->has_grant = true;
+    feed->grant = *grant;
 }
 
 void feed_save(struct feed *feed, struct message_save request, uint64_t position) {
-    if (feed->plan.features < FEATURES_AGING) {
-        feed->figures.saved = request;
-    } else if (request.id != feed->save.id) {
+    if (request.id != feed->save.id) {
         feed->save = request;
         feed->save_position = position;
         feed->owes_save = true;

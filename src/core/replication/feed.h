@@ -96,7 +96,7 @@ bool feed_fill(struct feed *feed, struct buffer *out, size_t room, int64_t now_m
 
 /* Sends no record batch that starts at or after this WAL offset. Initially there is no limit. */
 void feed_limit(struct feed *feed, uint64_t position);
-/* Compresses all further output as one stream, if the replica's version can read that. */
+/* Compresses all further output as one stream. */
 void feed_compress(struct feed *feed);
 
 /* Ends the feed, and appends a message that tells the replica to upgrade. */
@@ -107,19 +107,19 @@ void feed_refuse_version(struct feed *feed, struct buffer *out);
 void feed_heal(struct feed *feed, const struct slot_set *slots, bool are_outvoted);
 
 /* Asks for values, once the log has been sent up to the position. The last one that was asked for
- * counts. False: the replica is of a version that gives none. */
-bool feed_fetch(struct feed *feed, const struct message_fetch *fetch, uint64_t position);
+ * counts. */
+void feed_fetch(struct feed *feed, const struct message_fetch *fetch, uint64_t position);
 
 /* The replica is to be asked this question, numbered upwards, with the next filling:
  * figures.answered tells when it has answered. */
 void feed_ask(struct feed *feed, uint64_t question);
 
-/* The replica is to be told this of its read lease, with the next filling, if it is news and the
- * replica knows such messages. figures.ask has its last ask. */
+/* The replica is to be told this of its read lease, with the next filling, if it is news.
+ * figures.ask has its last ask. */
 void feed_grant(struct feed *feed, const struct message_grant *grant);
 
 /* Requests a snapshot once the WAL has been sent up to the position, unless this ID was the last
- * one requested. figures.saved gets the result. Earlier versions count as successful at once. */
+ * one requested. figures.saved gets the result. */
 void feed_save(struct feed *feed, struct message_save request, uint64_t position);
 
 enum feed_stage feed_stage(const struct feed *feed);

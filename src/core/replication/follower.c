@@ -4,7 +4,6 @@
 #include "core/oplog/segment.h"
 #include "core/replication/lag.h"
 #include "core/replication/link_compression.h"
-#include "core/store/features.h"
 
 #include <inttypes.h>
 #include <lz4.h>
@@ -599,8 +598,7 @@ static void note_lag(struct follower *follower, uint64_t applied, int64_t now_ms
 static uint64_t partial_bytes_of(const struct follower *follower, uint64_t written) {
     const uint64_t complete_end =
         follower->gathers == MESSAGE_FRAME ? follower->frame.position : follower->end;
-    if (follower->plan.features < FEATURES_AGING || !follower->has_completed ||
-        written != complete_end) {
+    if (!follower->has_completed || written != complete_end) {
         return 0;
     }
     return follower->partial_bytes + follower->decompressed.length + follower->input.length;
@@ -658,8 +656,7 @@ void follower_ask(struct follower *follower, const struct message_ask *ask) {
 }
 
 void follower_announce_persistence(struct follower *follower, bool relies_on_snapshots) {
-    if (follower->plan.features >= FEATURES_AGING && follower->stage == FOLLOWER_LOG &&
-        follower->relies_on_snapshots != relies_on_snapshots) {
+    if (follower->stage == FOLLOWER_LOG && follower->relies_on_snapshots != relies_on_snapshots) {
         follower->relies_on_snapshots = relies_on_snapshots;
         message_write_persistence(&follower->digests, follower->plan.seed, relies_on_snapshots);
     }
@@ -667,7 +664,7 @@ void follower_announce_persistence(struct follower *follower, bool relies_on_sna
 
 void follower_announce_space(struct follower *follower, struct buffer *out,
                              const struct message_space *space) {
-    if (follower->plan.features >= FEATURES_REPAIRS && follower->space != space->level) {
+    if (follower->space != space->level) {
         follower->space = space->level;
         message_write_space(out, follower->plan.seed, space);
     }

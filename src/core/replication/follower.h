@@ -94,10 +94,9 @@ struct follower_plan {
     struct follower_target target;
     struct replica_slots *slots; /* outlives the follower */
     unsigned char node_id[MESSAGE_NODE_ID_BYTES];
-    uint32_t version;  /* of message.h, on this link */
-    uint32_t features; /* that the primary is known to have: core/store/features.h */
-    uint64_t seed;     /* of the link's checksums */
-    int64_t now_ms;    /* any steady clock */
+    uint32_t version; /* of message.h, on this link */
+    uint64_t seed;    /* of the link's checksums */
+    int64_t now_ms;   /* any steady clock */
 };
 
 /* Digests that wait to be sent: what comes beyond is dropped. */

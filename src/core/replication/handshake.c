@@ -89,9 +89,7 @@ void handshake_write_answer(struct buffer *out, const struct handshake_answer *a
     ASSERT(handshake_nonce_is_valid(answer->nonce));
     buffer_format(out, "TARN %" PRIu32 " ", answer->version);
     buffer_append_span(out, answer->nonce);
-    if (answer->features != 0) {
-        buffer_format(out, " %" PRIu32, answer->features);
-    }
+    buffer_format(out, " %" PRIu32, answer->features);
 }
 
 bool handshake_read_answer(struct span text, struct handshake_answer *answer) {

@@ -4,11 +4,11 @@
  *   replica   [AUTH ...] PING, REPLCONF listening-port P [ip-address A],
  *             REPLCONF capa eof capa psync2 capa tarn-features=LEVEL [capa tarn-member],
  *             REPLCONF tarn-link VERSIONS NONCE
- *   primary   +TARN VERSION NONCE2 [LEVEL2]
+ *   primary   +TARN VERSION NONCE2 LEVEL2
  *
  * The replica names the versions of message.h that it speaks, the primary the highest of them that
- * it speaks, too; where there is none, it refuses, and says what it speaks. It adds its own
- * feature level only for a replica of FEATURES_AGING or later, because earlier ones reject that.
+ * it speaks, too; where there is none, it refuses, and says what it speaks. Each side refuses
+ * a peer whose feature level is too old, or missing.
  *
  * From the next byte on both speak message.h. The seed of its checksums is drawn from both nonces,
  * so the replica can send nothing behind its last word before that is answered, and what belongs to
@@ -22,7 +22,7 @@
 
 #define HANDSHAKE_WORD "tarn-link" /* of REPLCONF */
 /* With the level of core/store/features.h that the replica knows behind it; whoever does not know
- * the capability ignores it, as redis-server and version 0.1.0 do. */
+ * the capability ignores it, as redis-server does. */
 #define HANDSHAKE_FEATURES "tarn-features="
 /* A capability: the replica follows this primary because its cluster topology says so. */
 #define HANDSHAKE_MEMBER "tarn-member"
@@ -63,7 +63,7 @@ struct handshake_answer {
     uint32_t features; /* the level that the primary knows; 0: it is not stated */
 };
 
-/* Appends the status without its "+": "TARN VERSION NONCE [LEVEL]". */
+/* Appends the status without its "+": "TARN VERSION NONCE LEVEL". */
 void handshake_write_answer(struct buffer *out, const struct handshake_answer *answer);
 /* The same read; of any version. False: it is none. The nonce points into the text. */
 bool handshake_read_answer(struct span text, struct handshake_answer *answer);

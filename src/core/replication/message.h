@@ -31,8 +31,7 @@
  *                            8: a number that grows
  *   11    report    replica  positions up to which its log is written 8, synced 8, and applied to
  *                            the data 8; time 8 of the last beat that came, as it came; question 8
- *                            likewise; then the partial bytes 8, if they are not 0 and the primary
- *                            knows FEATURES_AGING
+ *                            likewise; then the partial bytes 8, if they are not 0
  *   12    refusal   both     a sentence for the user; the link ends
  *   13    digest    replica  of a slot, asked for by an effect: slot 2, flags 1 (MESSAGE_DIGEST_*),
  *                            seed 8, digest 8, keys 8; then, if asked for, those of single keys
@@ -51,18 +50,15 @@
  *                            `from` 8 and `watermark` 8
  *   19    compressed
  *                   primary  an LZ4 block with the next bytes of a stream of other messages
- *                            (link_compression.h). Of level FEATURES_SITES
+ *                            (link_compression.h)
  *   20    save      both     id 8, failed 1. The primary requests a snapshot of all data before
- *                            this message, and the replica returns the result. Of FEATURES_AGING
+ *                            this message, and the replica returns the result
  *   21    persistence
  *                   replica  flag 1: whether it relies on snapshots. The flag is 0 on a new link,
- *                            and is sent when it changes. Of FEATURES_AGING
+ *                            and is sent when it changes
  *   22    space     replica  level 1 (enum space_level), size 8 of its data. The level is 0 on a
  *                            new link. The message is sent when the level changes, and can precede
- *                            hello. Of FEATURES_REPAIRS
- *
- * What stands behind the slots of heal, fetch and value are of level FEATURES_COLLECTIONS
- * (core/store/features.h): no other replica is sent them. Grants are of level FEATURES_MOVES.
+ *                            hello
  *
  * Reading is from a peer that may be broken or hostile: all is checked, and nothing is believed
  * about lengths before the bytes are there.

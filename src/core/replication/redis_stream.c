@@ -8,7 +8,6 @@
 #include "core/commands/note.h"
 #include "core/oplog/reader.h"
 #include "core/replication/redis_padding.h"
-#include "core/store/features.h"
 
 /* A place, and what stands in the stream there beside the log's commands. The offset is the one
  * before it. */
@@ -112,8 +111,7 @@ static bool takes_several(const struct effect_record *record) {
  * transaction that has it, so the command is sent outside of one. */
 static bool stands_alone(const struct effect_record *record) {
     const struct effect_kind_row *row = effect_kind_find(record->effect.kind);
-    return row->types == 1 << VALUE_STREAM && row->features >= FEATURES_STREAMS_8_8 &&
-           row->write_commands != NULL;
+    return row->needs_redis_8_8 && row->write_commands != NULL;
 }
 
 /* Reads the next effect that is no note and of no record. A flush with its note is no

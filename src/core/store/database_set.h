@@ -4,8 +4,8 @@
  *   text   "none", or numbers and ranges separated by commas or spaces: "0,2,5-9"
  *   bytes  the length of the bitmap (2, little endian), then the bitmap without trailing zeros
  *
- * Versions before FEATURES_SHARDING know only the sets {0, ..., N - 1} with N >= 1, and store the
- * threshold N. Stored formats keep that encoding for those sets: see database_set_threshold().
+ * Stored formats encode the sets {0, ..., N - 1} with N >= 1 as the threshold N: see
+ * database_set_threshold().
  */
 #ifndef TARN_STORE_DATABASE_SET_H
 #define TARN_STORE_DATABASE_SET_H

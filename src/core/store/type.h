@@ -111,7 +111,6 @@ struct type {
      * collection can be put together in parts (core/execute/merge_parts.h). Not where the name is a
      * place. */
     bool has_names;
-    uint8_t features; /* level of core/store/features.h from which on nodes know the type */
     /* The kind of the image records of packs (core/store/image/image.h); runs of elements have the
      * next one. No kind is left: a new type has 0, which is IMAGE_ESCAPE. */
     uint8_t image_kind;
@@ -162,11 +161,6 @@ static inline enum value_type value_type_of(const struct entry *entry) {
         return entry_cold_type(entry);
     }
     return entry_is_string(entry) ? VALUE_STRING : entry_kind_type(entry_kind(entry));
-}
-
-/* The level of core/store/features.h that a node needs for values of this type. */
-static inline unsigned value_type_features(enum value_type type) {
-    return value_types[type] == NULL ? 0 : value_types[type]->features;
 }
 
 /* The row of a warm collection. */

@@ -351,7 +351,7 @@ static void append_part_id(void *answer, const struct record *record) {
  * parts. Refused if the question is meant for another shard.
  *
  * After the ids, the resolver names this shard's tenure in its own topology, which is no older than
- * the ids (invariant 3). Resolvers of earlier versions name none. */
+ * the ids (invariant 3). */
 static bool step_ask(struct stepping *step) {
     const struct participation_input *input = step->input;
     if (!span_equal(input->second, span_of((const char *)input->shard, PROMISE_SHARD_BYTES))) {

@@ -192,10 +192,21 @@ static enum cluster_standing standing_of(const struct cluster *face) {
     return node->is_in_sync && !node->has_failed ? STANDING_IN_SYNC : STANDING_OUT_OF_SYNC;
 }
 
+/* Implements cluster.is_outdated. */
+static bool is_outdated(struct cluster *face, const unsigned char id[MAP_ID_BYTES]) {
+    struct cluster_seat *seat = LIST_ENTRY(face, struct cluster_seat, face);
+    mutex_lock(&seat->mutex);
+    const uint16_t place = map_find(seat->peers_map, id);
+    const bool is_refused = place != MAP_NOBODY && seat->peers[place].is_outdated;
+    mutex_unlock(&seat->mutex);
+    return is_refused;
+}
+
 /* Renews all state that follows from the map and the options. Under a stop. */
 static void state_settle(struct cluster_seat *seat) {
     const struct cluster_options *options = &seat->server->options->cluster;
     struct cluster *face = &seat->face;
+    face->is_outdated = is_outdated;
     face->endpoint = (enum map_endpoint)options->preferred_endpoint_type;
     face->allows_cross_slot = options->allow_cross_slot;
     face->awaits_peers = options->peers.count > 0 && map_awaits_peers(face->map);

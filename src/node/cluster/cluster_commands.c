@@ -1,5 +1,6 @@
 /* CLUSTER, READONLY, READWRITE, ASKING. What changes the map waits for it: cluster.h. */
 #include "core/cluster/map/map_sites.h"
+#include "core/store/features.h"
 #include "core/store/hidden_slots.h"
 #include "node/cluster/cluster_answers.h"
 #include "node/cluster/cluster_follow.h"
@@ -443,7 +444,7 @@ static const struct command cluster_subcommands[] = {
               "Replaces this shard's data with that of a Redis server and replicates its writes."),
      .flags =
          COMMAND_ADMIN | COMMAND_STALE | COMMAND_NO_SCRIPT | COMMAND_NO_MULTI | COMMAND_ALL_WORKERS,
-     .features = FEATURES_DATA, .complexity = "O(1)"},
+     .features = FEATURES_OLDEST, .complexity = "O(1)"},
     {CHANGE("forget", 3, "node-id", "3.0.0", "Removes a node from the cluster."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
     {QUESTION("getkeysinslot", 4, getkeysinslot_command, "slot count", "3.0.0",
@@ -472,14 +473,12 @@ static const struct command cluster_subcommands[] = {
     {CHANGE("migrateslots", -4,
             "SLOTSRANGE start-slot end-slot [start-slot end-slot ...] NODE node-id", "9.0.0",
             "Starts migrating slots from this node to another."),
-     .flags = CHANGE_FLAGS, .features = FEATURES_MOVES, .session = change_command,
-     .complexity = BY_SLOTS},
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
     {CHANGE("migration", -4,
             "<IMPORT start-slot end-slot [start-slot end-slot ...]|CANCEL <ID task-id|ALL>|STATUS "
             "<ID task-id|ALL>>",
             "8.4.0", "Starts migrating slots to this node, or cancels or lists migrations."),
-     .flags = CHANGE_FLAGS, .find_features = migration_find_features, .session = migration_command,
-     .complexity = BY_SLOTS},
+     .flags = CHANGE_FLAGS, .session = migration_command, .complexity = BY_SLOTS},
     {MAP_QUESTION("myid", 2, myid_command, "", "3.0.0", "Returns the ID of this node."),
      .flags = COMMAND_STALE, .complexity = "O(1)", .is_for_inspection = true},
     {MAP_QUESTION("myshardid", 2, myshardid_command, "", "7.2.0",
@@ -520,13 +519,11 @@ static const struct command cluster_subcommands[] = {
     {CHANGE("set-databases", 3, "count", "7.2.4",
             "Sets how many databases are distributed across shards (cluster-databases). Allowed "
             "only while one shard owns all slots."),
-     .flags = CHANGE_FLAGS, .find_features = plan_databases_level, .session = change_command,
-     .complexity = BY_SLOTS},
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
     {CHANGE("set-sharded-databases", -3, "databases [databases ...]", "7.2.4",
             "Sets which databases are distributed across shards: numbers and ranges such as "
             "0,2,5-9, or none. Allowed only while one shard owns all slots."),
-     .flags = CHANGE_FLAGS, .find_features = plan_sharded_databases_level,
-     .session = change_command, .complexity = BY_SLOTS},
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
     {CHANGE("setslot", -4, "slot <IMPORTING node-id|MIGRATING node-id|NODE node-id|STABLE>",
             "3.0.0", "Marks a slot as migrating or importing, or assigns it to a node."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},

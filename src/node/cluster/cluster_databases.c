@@ -3,7 +3,6 @@
 #include "base/logger.h"
 #include "base/numbers.h"
 #include "core/cluster/map/map_databases.h"
-#include "core/store/features.h"
 #include "node/cluster/cluster_plans.h"
 #include "node/config/parts.h"
 #include "node/worker/request/databases.h"
@@ -126,12 +125,6 @@ static void plan_sharded(struct cluster_plan *plan, const struct database_set *s
     plan_change(plan, change);
 }
 
-unsigned plan_databases_level(const struct span *args, uint32_t args_count) {
-    int64_t count;
-    const bool is_none = args_count > 2 && number_parse(args[2], &count) && count == 0;
-    return is_none ? FEATURES_SHARDING : FEATURES_ONE_SERVER;
-}
-
 void plan_set_databases(struct cluster_plan *plan, const struct span *args, uint32_t args_count) {
     (void)args_count;
     int64_t count;
@@ -144,15 +137,6 @@ void plan_set_databases(struct cluster_plan *plan, const struct span *args, uint
     plan_sharded(plan, &sharded, false);
 }
 
-unsigned plan_sharded_databases_level(const struct span *args, uint32_t args_count) {
-    struct database_set sharded;
-    return args_count > 2 && database_set_parse(&sharded, args + 2, args_count - 2)
-               ? map_sharded_level(&sharded)
-               : 0;
-}
-
-/* Only MAP_SHARDED can hide the copies on drained shards, so in that case even a set with a
- * threshold needs its level. Admission sees only the arguments and cannot wait for it. */
 void plan_set_sharded_databases(struct cluster_plan *plan, const struct span *args,
                                 uint32_t args_count) {
     struct database_set sharded;
@@ -162,14 +146,5 @@ void plan_set_sharded_databases(struct cluster_plan *plan, const struct span *ar
     }
     const bool hides_copies =
         map_unshards_copies(plan->map, &sharded) && map_rests_on_one_shard(plan->map);
-    const enum features_answer answer =
-        hides_copies ? features_ask(&plan->server->node.features, FEATURES_SHARDING, plan->error)
-                     : FEATURES_GRANTED;
-    if (answer == FEATURES_GRANTED) {
-        plan_sharded(plan, &sharded, hides_copies);
-    } else if (answer == FEATURES_WAIT) {
-        buffer_append_string(
-            plan->error,
-            "TRYAGAIN The cluster is enabling this command on all nodes for its first use");
-    }
+    plan_sharded(plan, &sharded, hides_copies);
 }

@@ -1,5 +1,6 @@
 #include "node/cluster/cluster_member.h"
 
+#include "base/compare.h"
 #include "base/io/clock.h"
 #include "base/io/network.h"
 #include "base/io/offload.h"
@@ -14,6 +15,7 @@
 #include "core/cluster/member/decisions/joining/member_login.h"
 #include "core/cluster/member/safety/member_stop.h"
 #include "core/cluster/member/safety/weakness.h"
+#include "core/store/features.h"
 #include "node/cluster/address_checks.h"
 #include "node/cluster/cluster_balance.h"
 #include "node/cluster/cluster_connectivity.h"
@@ -606,26 +608,6 @@ static void timer_arm(struct cluster_member *part) {
     }
 }
 
-/* Publishes the lowest feature level of the nodes that migrate slots to this one. The cluster's
- * level would not do: any node that has been down since this node's startup lowers it. */
-static void publish_source_features(const struct cluster_member *part) {
-    const struct map *map = member_map(part->member);
-    uint16_t lowest = FEATURES_KNOWN;
-    for (uint32_t i = 0; map != NULL && i < map->moves_count; i++) {
-        const struct map_move *move = &map->moves[i];
-        if (move->state == MAP_MOVE_RUNNING &&
-            memcmp(move->target_node, part->self.bytes, MAP_ID_BYTES) == 0) {
-            struct raft_id source;
-            memcpy(source.bytes, move->source_node, MAP_ID_BYTES);
-            const uint16_t level = member_features_of_link(part->member, &source);
-            lowest = level < lowest ? level : lowest;
-        }
-    }
-    const uint16_t common = member_features(part->member).known_by_group;
-    moves_set_source_features(part->seat->server->replicator->moves,
-                              lowest > common ? lowest : common);
-}
-
 /* Takes what an event has led to where it belongs. The map goes first: whoever is answered sees
  * it. */
 static void settle(struct cluster_member *part) {
@@ -633,7 +615,6 @@ static void settle(struct cluster_member *part) {
         report(part);
     }
     part->has_map |= cluster_overrides_offer(part->seat, part->member);
-    publish_source_features(part); /* before the topology that starts a migration */
     if (has_voting_changed(part)) {
         losses_tell(part); /* Tools expect service once INFO names a leader. */
         part->has_map = true;
@@ -672,6 +653,7 @@ static struct map_peer peer_of(const struct cluster_member *part, const struct m
         .is_connected = peer.is_linked || peer.is_relayed,
         .is_suspected = peer.is_suspected,
         .is_loading = peer.is_loading,
+        .is_outdated = peer.is_outdated,
     };
 }
 
@@ -688,16 +670,15 @@ static void peers_show(struct cluster_member *part) {
     part->peers_ms = now;
 }
 
-/* ---- what nodes of earlier versions cannot read ---- */
+/* ---- feature levels ---- */
 
-/* A command may wait for it. */
-static void features_step(struct cluster_member *part) {
-    struct features *shared = &part->seat->server->node.features;
+/* Tells the workers the cluster's levels, if they may have changed. */
+static void features_publish(struct cluster_member *part) {
     struct member_features features = member_features(part->member);
-    unsigned wanted = atomic_load(&shared->wanted);
-    if (wanted > features.used && wanted <= features.known_by_group) {
-        member_want_features(part->member, (uint16_t)wanted, now_ms(part));
-        features = member_features(part->member);
+    /* A node without a topology has no level to wait for. */
+    if (!member_awaits_level(part->member)) {
+        features.used = LARGER(features.used, FEATURES_OLDEST);
+        features.known_by_group = LARGER(features.known_by_group, features.used);
     }
     if (!part->has_features && memcmp(&features, &part->features, sizeof(features)) == 0) {
         return;
@@ -707,14 +688,22 @@ static void features_step(struct cluster_member *part) {
     struct buffer behind = BUFFER_EMPTY;
     struct features_limit limit = {.used = features.used, .known = features.known_by_group};
     /* Errors name the nodes that keep the cluster from its next level. */
-    const uint16_t next = (uint16_t)(features.known_by_group + 1);
-    member_features_behind(part->member, next > FEATURES_ONE_SERVER ? next : FEATURES_ONE_SERVER,
-                           &behind);
+    member_features_behind(part->member, (uint16_t)(features.known_by_group + 1), &behind);
     snprintf(limit.behind, sizeof(limit.behind), "%.*s", (int)behind.length,
              behind.length == 0 ? "" : behind.bytes);
-    features_limit(shared, FEATURES_OF_CLUSTER, &limit);
+    features_limit_cluster(&part->seat->server->node.features, &limit);
     parking_wake(&part->seat->server->node, HOLD_FEATURES);
     buffer_free(&behind);
+}
+
+/* Passes on the level that a command waits for. */
+static void features_step(struct cluster_member *part) {
+    const unsigned wanted = atomic_load(&part->seat->server->node.features.wanted);
+    const struct member_features features = member_features(part->member);
+    if (wanted > features.used && wanted <= features.known_by_group) {
+        member_want_features(part->member, (uint16_t)wanted, now_ms(part));
+    }
+    features_publish(part);
 }
 
 /* Passes on what the workers and the member have found out about databases. */
@@ -906,9 +895,6 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
     part->connectivity.settings = settings->member;
     part->raft_writer = offload_new(THREAD_RAFT_WRITER);
     part->announces_address = settings->facts.ip[0] != '\0';
-    /* Until the group's log says more. */
-    features_limit(&seat->server->node.features, FEATURES_OF_CLUSTER,
-                   &(struct features_limit){.known = FEATURES_KNOWN});
     part->balance = cluster_balance_new(seat);
     seat->files = cluster_files_new(seat);
     part->scripts = cluster_scripts_open(seat);
@@ -1010,5 +996,7 @@ int cluster_member_open(struct cluster_seat *seat) {
     seat->profile = cluster_profile_read(seat->server);
     (void)cluster_overrides_offer(seat, part->member);
     publish(part);
+    part->has_features = true;
+    features_publish(part);
     return 0;
 }

@@ -20,9 +20,6 @@ void plan_set_epoch(struct cluster_plan *plan, const struct span *args, uint32_t
 void plan_set_databases(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
 void plan_set_sharded_databases(struct cluster_plan *plan, const struct span *args,
                                 uint32_t args_count);
-/* Return the feature level that SET-DATABASES or SET-SHARDED-DATABASES needs for its arguments. */
-unsigned plan_databases_level(const struct span *args, uint32_t args_count);
-unsigned plan_sharded_databases_level(const struct span *args, uint32_t args_count);
 /* Prepares a change that takes SLOT_ANCHOR from its owner without a move. Returns false, with an
  * error, if this node is the owner and has keys in whole databases. */
 bool plan_free_anchor(struct cluster_plan *plan);

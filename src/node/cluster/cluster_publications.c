@@ -165,7 +165,6 @@ struct receiver {
     uint16_t node;
     struct raft_id id;
     bool is_relayed;
-    bool takes_batches;
 };
 
 /* Sends the batch, unless it is empty. */
@@ -199,8 +198,7 @@ static void message_send(struct cluster_publications *publications,
                            span_of(number, sizeof(number)));
         publications->number_due_ms[node] = receivers->now_ms + NUMBER_PERIOD_MS;
     }
-    if (receiver->takes_batches &&
-        bus_batch_add(&publications->batch, message.whole, message.is_sharded)) {
+    if (bus_batch_add(&publications->batch, message.whole, message.is_sharded)) {
         return;
     }
     batch_send(publications, receivers, target);
@@ -229,8 +227,6 @@ static uint64_t messages_send(struct cluster_publications *publications,
     struct receiver receiver = {.node = index};
     memcpy(receiver.id.bytes, node->id, MAP_ID_BYTES);
     receiver.is_relayed = member_is_relayed(receivers->member, &receiver.id);
-    receiver.takes_batches =
-        member_features_of_link(receivers->member, &receiver.id) >= FEATURES_SHARDING;
     struct bus_relayed message = {.number = publications->number};
     while (rest.length > 0) {
         message.number++;

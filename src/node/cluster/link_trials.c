@@ -17,7 +17,7 @@
 #define SETTLE_MS 500
 #define TIMEOUT_MS 5000
 #define RETRY_MS 10000
-/* Finds changes that no peer announces, such as those on a node of an earlier version. */
+/* Finds changes that no peer announces. */
 #define REPEAT_MS ((int64_t)3600 * 1000)
 #define REJECTIONS_TO_WARN 2
 /* After a restart, relays can reach a node before its link has been dialed again. */

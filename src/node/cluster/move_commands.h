@@ -13,9 +13,6 @@ void plan_migrate_slots(struct cluster_plan *plan, const struct span *args, uint
 void plan_cancel_exports(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
 void plan_migration(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
 
-/* The level of core/store/features.h that a CLUSTER MIGRATION needs. */
-unsigned migration_find_features(const struct span *args, uint32_t args_count);
-
 /* The arguments `ALL` or `ID id` of MIGRATION STATUS and CANCEL. */
 struct move_choice {
     bool is_all;

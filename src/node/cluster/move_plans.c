@@ -1,7 +1,6 @@
 /* Plans that begin and cancel moves. The errors are those of Valkey 9.1 and Redis 8.8. */
 #include "base/io/clock.h"
 #include "base/numbers.h"
-#include "core/store/features.h"
 #include "node/cluster/cluster_plans.h"
 #include "node/cluster/move_commands.h"
 #include "node/worker/request/session.h"
@@ -330,8 +329,4 @@ void plan_migration(struct cluster_plan *plan, const struct span *args, uint32_t
     } else {
         plan_refuse(plan, "unknown argument");
     }
-}
-
-unsigned migration_find_features(const struct span *args, uint32_t args_count) {
-    return args_count > 2 && span_is(args[2], "import") ? FEATURES_MOVES : 0;
 }

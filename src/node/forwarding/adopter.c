@@ -7,7 +7,6 @@
 #include "node/forwarding/destination.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
-#include "node/worker/admission/feature_admission.h"
 
 /* How the last flight of a fetch has ended. */
 enum outcome { OUTCOME_FAILED, OUTCOME_FETCHED, OUTCOME_DONE };
@@ -79,10 +78,6 @@ void adopter_tell(const struct node *node, int64_t digest) {
 
 void adopter_cron(struct worker *worker) {
     const bool has_definitions = catalog_words_digest(worker->node) != 0;
-    if (has_definitions && forwarding_is_fit(worker)) {
-        /* Definitions from before the cluster must keep earlier versions out, too. */
-        (void)feature_admission_request_level(worker->node, FEATURES_SEARCH, NULL);
-    }
     if (has_definitions || (worker->forwarding != NULL && worker->forwarding->adopter != NULL)) {
         make_due(worker);
     }

@@ -19,8 +19,7 @@ struct adoption_view catalog_words_view(const struct worker *worker) {
     const struct node *node = worker->node;
     const struct cluster *cluster = node->cluster;
     const uint16_t decider = map_slot_owner(cluster->map, SLOT_ANCHOR);
-    const bool is_active =
-        decider != MAP_NOBODY && forwarding_is_fit(worker) && catalog_words_are_known(node);
+    const bool is_active = decider != MAP_NOBODY && forwarding_is_fit(worker);
     /* The count is read first, so a change between the two reads fails adoption_may_apply(). */
     const uint64_t changes = atomic_load(&keyspace_catalog(node->keyspace)->version);
     return (struct adoption_view){
@@ -74,7 +73,6 @@ static const struct command rows[CATALOG_COMMANDS] = {
     {.name = TUNNEL_ADOPT_INDEXES,
      .arity = 3,
      .flags = UNSEEN | COMMAND_WRITE,
-     .features = FEATURES_SEARCH,
      .run = adopt_command},
 };
 

@@ -1,5 +1,5 @@
 /* Catalog words: the messages with which nodes compare and copy the definitions of search indexes.
- * They are tunnel words (tunnel_words.h), so no client can send them. All need FEATURES_SEARCH.
+ * They are tunnel words (tunnel_words.h), so no client can send them.
  *
  *   WORD            ARGUMENTS        REPLY
  *   indexes                          the digest of the node's catalog, as an integer
@@ -22,15 +22,6 @@
 #define TUNNEL_DECIDED "decided"
 #define TUNNEL_FETCH_INDEXES "fetch-indexes"
 #define TUNNEL_ADOPT_INDEXES "adopt-indexes"
-
-#define CATALOG_WORDS_UNKNOWN                                                                      \
-    "ERR Search commands need version 0.5.0 or later on every node of the cluster. Upgrade the "   \
-    "older nodes first"
-
-/* Whether all nodes of the cluster know FT commands and these words. Any thread. */
-static inline bool catalog_words_are_known(const struct node *node) {
-    return atomic_load(&node->features.known) >= FEATURES_SEARCH;
-}
 
 /* Returns the digest of the node's catalog as these words carry it. Any thread. */
 int64_t catalog_words_digest(const struct node *node);

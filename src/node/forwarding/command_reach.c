@@ -199,9 +199,7 @@ static const struct command_reach rows[] = {
 };
 
 /* The commands that need more nodes outside MULTI than their rows above say. HOTKEYS includes the
- * replicas, because they serve reads, coordinate cross-shard commands and can be promoted. An owner
- * must still accept FUNCTION STATS from entry nodes of earlier versions, which ask only one
- * node. */
+ * replicas, because they serve reads, coordinate cross-shard commands and can be promoted. */
 static const struct command_reach wider_rows[] = {
     {.name = "function|stats", TO_PRIMARIES(fanout_function_stats)},
     {.name = "hotkeys|get", TO_NODES(fanout_hot_keys)},

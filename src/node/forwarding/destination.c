@@ -155,20 +155,16 @@ static const char *error_of_reach(enum reach reach) {
 }
 
 /* Notes what an FT command needs. A transaction cannot wait for other shards, so it may have one
- * only if the database is on a single shard. While the cluster has nodes of earlier versions,
- * the fanout replies with an error. */
+ * only if the database is on a single shard. */
 static void add_search(struct search *search, uint32_t database,
                        const struct queued_command *command, bool is_queued) {
     const bool spans_shards = search_reach_spans_shards(search->cluster, database);
-    const bool is_known = catalog_words_are_known(search->connection->home->node);
     add_slot(search, SLOT_ANCHOR);
     search->has_search |= is_queued;
-    if (is_queued && (spans_shards || !is_known)) {
-        search->found = (struct destination){
-            .kind = DESTINATION_SHARDS,
-            .error = is_known ? SEARCH_SPANS_SHARDS : CATALOG_WORDS_UNKNOWN,
-        };
-    } else if (!is_known || (spans_shards && search_reach_uses_keys(command))) {
+    if (is_queued && spans_shards) {
+        search->found =
+            (struct destination){.kind = DESTINATION_SHARDS, .error = SEARCH_SPANS_SHARDS};
+    } else if (spans_shards && search_reach_uses_keys(command)) {
         search->found = (struct destination){.kind = DESTINATION_FANOUT, .fanout = &fanout_search};
     }
 }

@@ -134,12 +134,11 @@ static void log_unreached(struct fanout *fanout) {
 }
 
 /* Returns the first required node that lacks the change, or NULL. A node without the named user
- * has none of its clients. Version 0.2.0 answers another node's client ID with an error. */
-static const struct question *first_missed(const struct fanout *fanout, bool is_single) {
+ * has none of its clients. */
+static const struct question *first_missed(const struct fanout *fanout) {
     for (uint32_t i = 0; i < fanout->questions_count; i++) {
         const struct question *question = &fanout->questions[i];
         if (!has_run(question) && !question_has_error(question, "ERR No such user") &&
-            !(is_single && question_has_error(question, "ERR Client ID")) &&
             is_required(fanout, question)) {
             return question;
         }
@@ -170,7 +169,7 @@ static void change_step(struct fanout *fanout) {
     if (kills_many(fanout)) {
         log_unreached(fanout);
     }
-    const struct question *missed = is_complete ? NULL : first_missed(fanout, is_single);
+    const struct question *missed = is_complete ? NULL : first_missed(fanout);
     const struct reply *own = &fanout->questions[0].answer;
     struct reply *reply = fanout_reply(fanout);
     if (missed != NULL) {
@@ -195,16 +194,6 @@ static void change_step(struct fanout *fanout) {
 
 /* ---- CLIENT LIST ---- */
 
-/* Whether a line describes a replication link. Only version 0.2.0 sends such lines. */
-static bool is_replica_line(struct span line) {
-    for (struct span field; span_take_until(&line, ' ', &field);) {
-        if (span_starts_with(field, span_of_string("flags="))) {
-            return span_equal(field, span_of_string("flags=S"));
-        }
-    }
-    return false;
-}
-
 /* Replies with the clients of all nodes, those of the entry node first. */
 static void list_step(struct fanout *fanout) {
     if (!fanout_gather_nodes(fanout)) {
@@ -212,12 +201,7 @@ static void list_step(struct fanout *fanout) {
     }
     struct buffer text = BUFFER_EMPTY;
     for (uint32_t i = 0; i < fanout->questions_count; i++) {
-        struct span lines = question_text(&fanout->questions[i]);
-        for (struct span line; span_take_until(&lines, '\n', &line);) {
-            if (!is_replica_line(line)) {
-                buffer_append(&text, line.bytes, line.length + 1);
-            }
-        }
+        buffer_append_span(&text, question_text(&fanout->questions[i]));
     }
     reply_verbatim(fanout_reply(fanout), "txt", buffer_span(&text));
     buffer_free(&text);
@@ -253,10 +237,6 @@ static void collect_entries(const struct question *question, struct buffer *entr
         entry.fields_count = reply_take_number(&question->answer, &at);
         entry.id = reply_take_number(&question->answer, &at);
         entry.begin = at;
-        /* Version 0.2.0 numbers its entries from 0, and knows their time only in seconds. */
-        const int64_t second_us =
-            (uint32_t)reply_take_number(&question->answer, &at) * (int64_t)US_PER_SECOND;
-        entry.id = entry.id < second_us ? second_us + entry.id % US_PER_SECOND : entry.id;
         if (at.at <= entry.end.at) {
             buffer_append(entries, &entry, sizeof(entry));
         }

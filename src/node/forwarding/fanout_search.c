@@ -73,9 +73,8 @@ static bool begin(struct fanout *fanout) {
     release(fanout);
     fanout_clear(fanout);
     const uint16_t decider = fanout->map->slots[SLOT_ANCHOR].owner;
-    if (decider == MAP_NOBODY || !catalog_words_are_known(node)) {
-        end_with_error(fanout, decider == MAP_NOBODY ? "CLUSTERDOWN Hash slot not served"
-                                                     : CATALOG_WORDS_UNKNOWN);
+    if (decider == MAP_NOBODY) {
+        end_with_error(fanout, "CLUSTERDOWN Hash slot not served");
         return false;
     }
     const bool needs_all = search_reach_uses_keys(&command) &&

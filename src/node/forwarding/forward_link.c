@@ -16,7 +16,7 @@
 #include <stdio.h>
 
 #define DAMAGED_FRAME "the node sent a corrupt message"
-#define OLD_VERSION_ERROR "ERR Unrecognized REPLCONF option"
+#define OUTDATED_NODE "node runs a version of Tarn that is too old for this cluster. Upgrade it"
 /* Reads of one link in one tick. A tick takes more from a link than it passes on to clients, so
  * large values wait in the queues of their own clients, and not in the socket that all share. */
 #define READS_MAX 4
@@ -150,9 +150,13 @@ static bool parse_origin(struct span word, struct map_origin *origin) {
 
 bool forward_link_check_origin(struct session *session, struct span word,
                                struct map_origin *origin) {
-    const struct cluster *cluster = session_node(session)->cluster;
+    struct cluster *cluster = session_node(session)->cluster;
     if (!parse_origin(word, origin)) {
         session_reply_syntax_error(session);
+        return false;
+    }
+    if (cluster != NULL && cluster->is_outdated(cluster, origin->node)) {
+        reply_error(session->reply, "ERR This " OUTDATED_NODE);
         return false;
     }
     if (cluster == NULL || !map_serves_origin(cluster->map, origin)) {
@@ -180,7 +184,6 @@ static void follow_dial(struct forward_link *link, const char *failure) {
     } else if (stream_is_open(&link->stream)) {
         read_identity(link);
         link->state = LINK_GREETING;
-        link->has_origin = true;
         char word[FORWARD_LINK_ORIGIN_BYTES];
         const char *origin = forward_link_origin(link->forwarding->worker->node, word);
         node_greeting_begin(&link->greeting, &link->dial,
@@ -243,20 +246,9 @@ static void take_greeting(struct forward_link *link, struct span bytes) {
     read_identity(link);
     const enum node_greeting_status status = node_greeting_take(&link->greeting, bytes);
     const struct span text = link->greeting.text;
-    const bool is_old = status == NODE_GREETING_REFUSED &&
-                        span_starts_with(text, span_of_string(OLD_VERSION_ERROR));
-    if (is_old && link->has_origin && link->greeting.stage == NODE_GREETING_REQUEST) {
-        link->has_origin = false;
-        node_dial_send(&link->dial,
-                       (const char *[]){"REPLCONF", FORWARD_LINK_WORD, FORWARD_LINK_VERSION, NULL});
-        return;
-    }
-    link->is_denied = is_old || status == NODE_GREETING_DENIED;
+    link->is_denied = status == NODE_GREETING_DENIED;
     if (status == NODE_GREETING_DONE) {
         come_up(link);
-    } else if (is_old) {
-        end(link, "the node runs an earlier version of Tarn that does not support request "
-                  "forwarding. Upgrade the node");
     } else if (status == NODE_GREETING_DENIED) {
         fail(link,
              "the node refuses the link. Set cluster-secret on all nodes, or set masteruser and "
@@ -290,8 +282,12 @@ struct forward_link *forward_link_to(struct forwarding *forwarding, uint16_t nod
         memcpy(link->node, peer->id, MAP_ID_BYTES);
         forwarding->by_node[node] = link;
     }
-    if (node == forwarding->worker->node->cluster->myself) {
+    struct cluster *cluster = forwarding->worker->node->cluster;
+    if (node == cluster->myself) {
         join_twins(link);
+    } else if (cluster->is_outdated(cluster, peer->id)) {
+        link->is_denied = true;
+        snprintf(link->trouble, sizeof(link->trouble), "the " OUTDATED_NODE);
     } else if (peer->has_failed) {
         link->is_denied = false;
         link->is_node_failed = true;
@@ -308,7 +304,6 @@ struct offer {
     struct detachment detachment;
     struct worker *worker;
     char *user;
-    bool has_origin;
     struct map_origin origin;
 };
 
@@ -320,7 +315,6 @@ static void take_socket(struct detachment *detachment, struct transport *transpo
     } else {
         struct forward_link *link = link_new(forwarding_of(offer->worker), false);
         link->user = offer->user;
-        link->has_origin = offer->has_origin;
         link->origin = offer->origin;
         link->state = LINK_UP;
         link->mux.out = &link->stream.out;
@@ -334,7 +328,6 @@ static void take_socket(struct detachment *detachment, struct transport *transpo
 void forward_link_offer(struct session *session, bool has_secret) {
     struct connection *connection = session->connection;
     const bool has_proved = connection->user == &user_superuser;
-    const bool has_origin = session->args_count > 3;
     struct map_origin origin = {.index = 0};
     if (session_node(session)->cluster == NULL || connection->face != FACE_OWN) {
         reply_error(session->reply, "ERR This instance has cluster support disabled");
@@ -350,13 +343,14 @@ void forward_link_offer(struct session *session, bool has_secret) {
     } else if (!connection_is_at_last_request(connection)) {
         reply_error(session->reply,
                     "ERR REPLCONF " FORWARD_LINK_WORD " must be the last request in a pipeline");
-    } else if (!has_origin || forward_link_check_origin(session, session->args[4], &origin)) {
+    } else if (session->args_count == 3) { /* Versions before 0.4.0 name no origin. */
+        reply_error(session->reply, "ERR This " OUTDATED_NODE);
+    } else if (forward_link_check_origin(session, session->args[4], &origin)) {
         struct offer *offer = memory_alloc(sizeof(*offer));
         *offer = (struct offer){
             .detachment.take = take_socket,
             .worker = connection->home,
             .user = has_proved ? NULL : memory_copy_string(connection->user->name),
-            .has_origin = has_origin,
             .origin = origin,
         };
         reply_ok(session->reply);
@@ -540,9 +534,12 @@ void forward_links_cron(struct forwarding *forwarding) {
         const int64_t asked_ms = link->state == LINK_UP ? link->pinged_ms : link->heard_ms;
         if (!has_rights(link)) {
             end(link, "the connection's ACL user no longer has the required permissions");
-        } else if (!link->is_dialled && link->has_origin &&
+        } else if (!link->is_dialled &&
                    !map_serves_origin(worker->node->cluster->map, &link->origin)) {
             end(link, "the entry node is no longer a member of this cluster");
+        } else if (!link->is_dialled &&
+                   worker->node->cluster->is_outdated(worker->node->cluster, link->origin.node)) {
+            end(link, "the entry " OUTDATED_NODE);
         } else if (awaits_pong && worker->steady_ms - asked_ms > timeout_ms) {
             end(link, "the node is not responding");
         } else if (!awaits_pong && silent_ms >= ping_ms) {

@@ -15,8 +15,8 @@
  *  4. A tunnel acts as any user. So the owner accepts a link only from a peer that has proved
  *     cluster-secret, or, without a secret, from a user with all rights, for as long as it has
  *     them.
- *  5. The entry node names its origin, and the owner serves only members (map_origin.h). Versions
- *     before 0.4.0 name none, and reject a request that does. It is then repeated without one.
+ *  5. The entry node names its origin, and the owner serves only members (map_origin.h). 
+ *  6. Neither end accepts a node whose version is too old. The bus tells the versions.
  *
  * Thread: the worker's.
  */
@@ -58,7 +58,6 @@ struct forward_link {
     struct forwarding *forwarding;
     enum forward_link_state state;
     bool is_dialled; /* this end is the front */
-    bool has_origin; /* the request for the link has named one */
     struct mux mux;
     struct stream stream;
     struct buffer unsent;      /* frames, while the link is not up or has no socket */
@@ -115,7 +114,7 @@ const char *forward_link_origin(const struct node *node, char word[FORWARD_LINK_
 /* Parses a peer's origin. Replies with an error and returns false unless this node serves it. */
 bool forward_link_check_origin(struct session *session, struct span word,
                                struct map_origin *origin);
-/* Runs REPLCONF tarn-forward VERSION [capa ORIGIN]. After the reply, the connection is a link. */
+/* Runs REPLCONF tarn-forward VERSION capa ORIGIN. After the reply, the connection is a link. */
 void forward_link_offer(struct session *session, bool has_secret);
 
 /* ---- all links of a worker ---- */

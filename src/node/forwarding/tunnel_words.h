@@ -102,21 +102,20 @@ enum tunnel_mode {
      * monitors see nothing. */
     TUNNEL_COUNTS = 1 << 9,
     /* The request is this shard's share of a relaxed bulk write, and leaves a note in the WAL even
-     * if it is small. Version 0.2.0 ignores the bit. */
+     * if it is small. */
     TUNNEL_BULK = 1 << 15,
     /* CONFIG SET commits overrides. An entry node sends this bit only to itself. */
     TUNNEL_COMMITS = 1 << 14,
     TUNNEL_REPLICA = 1 << 20, /* a replica may serve these reads: replica_reads.h */
     TUNNEL_LEASED = 1 << 21,  /* with TUNNEL_REPLICA: only under a read lease */
-    /* Version 0.2.0 ignores the next three bits. */
-    TUNNEL_SHARE = 1 << 22, /* INFO, SLOWLOG and CLIENT report this node's share of the cluster */
+    TUNNEL_SHARE = 1 << 22,   /* INFO, SLOWLOG and CLIENT report this node's share of the cluster */
     TUNNEL_UNLOGGED = 1 << 23, /* the request stays out of the slow log */
     TUNNEL_TRUSTED = 1 << 24,  /* the request is the entry node's own, so ACL rules do not apply */
     /* The owner coordinates the request: delegation.h. `expect` has delegation_digest(), and the
-     * note of a wait has the last IDs of its streams. Requires FEATURES_SITES. */
+     * note of a wait has the last IDs of its streams. */
     TUNNEL_DELEGATED = 1 << 25,
     /* The client has disconnected during a severe overload (overload.h), which the owner cannot see
-     * itself. Earlier versions ignore the bit. */
+     * itself. */
     TUNNEL_OVERLOADED = 1 << 26,
 };
 

@@ -1,16 +1,13 @@
 #include "node/moves/move_catalog.h"
 
 #include "core/commands/catalog_changes.h"
-#include "node/worker/admission/feature_admission.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/slots/move_payload.h"
 #include "node/worker/state/stop.h"
 
 bool move_catalog_is_due(const struct node *node, uint64_t sent) {
     struct index_catalog *catalog = keyspace_catalog(node->keyspace);
-    return sent != atomic_load(&catalog->version) &&
-           (sent != MOVE_CATALOG_UNSENT || atomic_load(&node->features.agreed) >= FEATURES_SEARCH ||
-            atomic_load(&catalog->digest) != 0);
+    return sent != atomic_load(&catalog->version);
 }
 
 void move_catalog_write(const struct node *node, uint64_t *sent, struct buffer *payload) {
@@ -38,8 +35,7 @@ static void replace(void *context) {
         transfer->status = MOVE_CATALOG_REFUSED;
     } else if (catalog_digest_of(transfer->serialized) == atomic_load(&catalog->digest)) {
         transfer->status = MOVE_CATALOG_TAKEN;
-    } else if (node_is_led(transfer->node) || worker->is_paused ||
-               !feature_admission_request_level(transfer->node, FEATURES_SEARCH, NULL)) {
+    } else if (node_is_led(transfer->node) || worker->is_paused) {
         transfer->status = MOVE_CATALOG_LATER;
     } else {
         struct call call = {.environment = &worker->executor.environment, .now_ms = worker->now_ms};

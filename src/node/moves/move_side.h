@@ -32,8 +32,7 @@ struct moves {
     bool has_ended;
     char *input; /* MOVE_SIDE_INPUT_BYTES, for reads */
 
-    atomic_int paused_stage;     /* of moves_pause_at(); MOVE_SOURCE_PAUSING: none */
-    atomic_uint source_features; /* of moves_set_source_features() */
+    atomic_int paused_stage; /* of moves_pause_at(); MOVE_SOURCE_PAUSING: none */
 
     struct mutex mutex;         /* of what follows */
     struct moves_cluster shown; /* for the next step; its map is NULL if there is nothing new */

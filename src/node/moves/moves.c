@@ -167,10 +167,6 @@ void moves_show(struct moves *moves, const struct moves_cluster *cluster) {
     loop_wake(moves->replicator->loop);
 }
 
-void moves_set_source_features(struct moves *moves, unsigned level) {
-    atomic_store(&moves->source_features, level);
-}
-
 static void take_shown(struct moves *moves) {
     mutex_lock(&moves->mutex);
     if (moves->shown.map != NULL) {
@@ -195,8 +191,6 @@ static struct move_view view_of(const struct moves *moves) {
     const struct node *node = moves->node;
     const bool acts = !node_is_led(node) && !node_has_flag(node, NODE_IS_LOADING) &&
                       atomic_load(&moves->replicator->server->saving) != NULL;
-    const bool announces_size =
-        moves_need_snapshots(moves) && atomic_load(&moves->source_features) >= FEATURES_AGING;
     return (struct move_view){
         .map = cluster->map,
         .node = cluster->node,
@@ -206,7 +200,7 @@ static struct move_view view_of(const struct moves *moves) {
         .wall_ms = (uint64_t)clock_wall_ms(),
         .node_timeout_ms = cluster->node_timeout_ms,
         .standby = quorum_standby(&moves->node->quorum),
-        .snapshot_bytes = announces_size ? cold_status_data_bytes(node) + 1 : 0,
+        .snapshot_bytes = moves_need_snapshots(moves) ? cold_status_data_bytes(node) + 1 : 0,
     };
 }
 

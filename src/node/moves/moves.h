@@ -42,8 +42,6 @@ void moves_free(struct moves *moves);
 
 /* The workers see this map from now on. Borrows the map. Any thread. */
 void moves_show(struct moves *moves, const struct moves_cluster *cluster);
-/* Sets the feature level that all sources of this node's migrations know. Any thread. */
-void moves_set_source_features(struct moves *moves, unsigned level);
 /* Returns what connection_detach() needs to make a connection the link of this move. By workers. */
 struct detachment *moves_offer(struct moves *moves, const unsigned char id[MAP_ID_BYTES],
                                uint64_t seed);

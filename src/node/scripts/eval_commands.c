@@ -221,7 +221,6 @@ const struct command eval_commands[] = {
         EVAL_ROW,
         .name = "eval",
         .flags = SCRIPT_RUN_FLAGS | COMMAND_MAY_REPLICATE,
-        .features = FEATURES_COLLECTIONS,
         .keys = SCRIPT_RUN_KEYS(
             KEY_RW | KEY_ACCESS | KEY_UPDATE,
             "We cannot tell how the keys will be used so we assume the worst, RW and "
@@ -236,7 +235,6 @@ const struct command eval_commands[] = {
         EVAL_ROW,
         .name = "evalsha",
         .flags = SCRIPT_RUN_FLAGS | COMMAND_MAY_REPLICATE,
-        .features = FEATURES_COLLECTIONS,
         .keys = SCRIPT_RUN_KEYS(KEY_RW | KEY_ACCESS | KEY_UPDATE, NULL),
         .find_flags = evalsha_flags,
         .session = evalsha_command,

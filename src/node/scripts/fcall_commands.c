@@ -56,7 +56,6 @@ const struct command fcall_commands[] = {
         FCALL_ROW,
         .name = "fcall",
         .flags = SCRIPT_RUN_FLAGS | COMMAND_MAY_REPLICATE,
-        .features = FEATURES_COLLECTIONS,
         .keys =
             SCRIPT_RUN_KEYS(KEY_RW | KEY_ACCESS | KEY_UPDATE,
                             "We cannot tell how the keys will be used so we assume the worst, RW "

@@ -114,22 +114,8 @@ static size_t other_workers_bytes(const struct session *session, size_t total_by
     return bytes;
 }
 
-/* Returns whether all nodes can load this valid library. If not, appends an error. Earlier versions
- * lack the global `server`, but can store any source, so the level need not be enabled yet. */
-static bool require_level(struct session *session, struct span source, struct buffer *error) {
-    struct features *features = &session_node(session)->features;
-    if (atomic_load(&features->allowed) >= FEATURES_AGING) {
-        return true;
-    }
-    struct machine *machine = scripts_machine(session->worker);
-    machine_begin_memory_checks(machine, session->connection);
-    const bool needs_level = functions_need_server(machine, source);
-    machine_end_memory_checks(machine);
-    return !needs_level || features_ask(features, FEATURES_AGING, error) != FEATURES_REFUSED;
-}
-
 /* Like functions_load(), but fails unless the library fits in the available memory on all
- * workers, and all nodes can load it. */
+ * workers. */
 static struct function_library *load_within_memory(struct session *session, struct span source,
                                                    struct span name, struct buffer *error) {
     struct machine *machine = scripts_machine(session->worker);
@@ -147,7 +133,7 @@ static struct function_library *load_within_memory(struct session *session, stru
     const size_t total_bytes =
         loaded_bytes(machine) + library->bytes - (replaced == NULL ? 0 : replaced->bytes);
     const size_t bytes = SOURCE_COPIES * source.length + other_workers_bytes(session, total_bytes);
-    if (!require_memory(session, bytes, error) || !require_level(session, source, error)) {
+    if (!require_memory(session, bytes, error)) {
         functions_drop(machine, library);
         machine_limit_garbage(machine);
         return NULL;
@@ -328,10 +314,6 @@ static void restore_command(struct session *session) {
         const size_t bytes = other_workers_bytes(session, loaded_bytes(machine));
         is_right =
             is_right && require_memory(session, SOURCE_COPIES * wanted.bytes + bytes, &error);
-    }
-    LIST_FOR_EACH(link, &wanted.list) {
-        const struct library *library = LIST_ENTRY(link, struct library, link);
-        is_right = is_right && require_level(session, library->source, &error);
     }
     if (is_right) {
         emit(session, &(struct effect){.kind = EFFECT_LIBRARY_DELETE});
@@ -550,7 +532,6 @@ static const struct command function_subcommands[] = {
         .name = "load",
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
-        .features = FEATURES_COLLECTIONS,
         .session = load_command,
         .complexity = "O(1) (considering compilation time is redundant)",
         .summary = "Loads a function library.",
@@ -562,7 +543,6 @@ static const struct command function_subcommands[] = {
         .name = "restore",
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
-        .features = FEATURES_COLLECTIONS,
         .session = restore_command,
         .complexity = "O(N) where N is the number of functions on the payload",
         .summary = "Loads libraries serialized by FUNCTION DUMP.",

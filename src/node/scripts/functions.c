@@ -233,17 +233,8 @@ bool functions_end_loading(struct function_set *set) {
     return set->is_late;
 }
 
-/* Removes the global `server` until the next set_redis(). */
-static void hide_server(lua_State *lua, const struct function_set *set) {
-    lua_rawgeti(lua, LUA_REGISTRYINDEX, set->globals);
-    lua_pushliteral(lua, "server");
-    lua_pushnil(lua);
-    lua_rawset(lua, -3);
-    lua_pop(lua, 1);
-}
-
-/* Runs the source, with or without the global `server`, and adds its functions to `library`. */
-static bool run_source(struct machine *machine, struct span source, bool has_server,
+/* Runs the source, and adds its functions to `library`. */
+static bool run_source(struct machine *machine, struct span source,
                        struct function_library *library, struct buffer *error) {
     struct function_set *set = &machine->libraries;
     lua_State *lua = machine->interpreter->lua;
@@ -251,9 +242,6 @@ static bool run_source(struct machine *machine, struct span source, bool has_ser
     size_t head = (size_t)(line_end - source.bytes);
     struct loading loading = {.source = span_of(line_end, source.length - head)};
     set_redis(lua, set, set->loading_table);
-    if (!has_server) {
-        hide_server(lua, set);
-    }
     set->loading = library;
     set->loading_began_us = 0;
     set->is_late = false;
@@ -299,18 +287,6 @@ static struct function_library *library_new(void) {
     return library;
 }
 
-bool functions_need_server(struct machine *machine, struct span source) {
-    if (!script_traits_uses_server(source)) {
-        return false;
-    }
-    struct function_library *library = library_new();
-    struct buffer error = BUFFER_EMPTY;
-    const bool loads = run_source(machine, source, false, library, &error);
-    buffer_free(&error);
-    functions_drop(machine, library);
-    return !loads;
-}
-
 struct function_library *functions_load(struct machine *machine, struct span source,
                                         struct span replaced, struct buffer *error) {
     struct buffer name = BUFFER_EMPTY;
@@ -321,7 +297,7 @@ struct function_library *functions_load(struct machine *machine, struct span sou
     buffer_append_byte(&name, '\0');
     library->name = memory_copy_string(name.bytes);
     buffer_free(&name);
-    bool is_done = run_source(machine, source, true, library, error);
+    bool is_done = run_source(machine, source, library, error);
     if (is_done && list_is_empty(&library->functions)) {
         buffer_append_string(error, "ERR No functions registered");
         is_done = false;

@@ -68,8 +68,6 @@ struct function *functions_find(const struct machine *machine, struct span name)
  * functions_drop(). */
 struct function_library *functions_load(struct machine *machine, struct span source,
                                         struct span replaced, struct buffer *error);
-/* Whether a source that functions_load() has accepted fails to load without the global `server`. */
-bool functions_need_server(struct machine *machine, struct span source);
 /* True: the source that runs has reached its time limit, and is to end. */
 bool functions_end_loading(struct function_set *set);
 void functions_keep(struct machine *machine, struct function_library *library);

@@ -195,10 +195,9 @@ static bool send_wait(struct connection *connection, const struct wanted *wanted
     return is_free;
 }
 
-/* Appends a key's mark for carry-await: the consumer group if possible, or else `last_id`. */
-static void add_mark(const struct node *node, const struct wanted *wanted, struct span last_id,
-                     struct reply *out) {
-    if (wanted->group.bytes == NULL || atomic_load(&node->features.known) < FEATURES_SHARDING) {
+/* Appends a key's mark for carry-await: the consumer group if there is one, or else `last_id`. */
+static void add_mark(const struct wanted *wanted, struct span last_id, struct reply *out) {
+    if (wanted->group.bytes == NULL) {
         reply_bulk(out, last_id);
         return;
     }
@@ -233,7 +232,7 @@ static void send_waits(struct connection *connection, const struct wanted *wante
             continue;
         }
         reply_bulk(&by_shard[shard].keys, keys[i]);
-        add_mark(connection->home->node, wanted, mark, &by_shard[shard].marks);
+        add_mark(wanted, mark, &by_shard[shard].marks);
         by_shard[shard].count++;
     }
     for (uint16_t shard = 0; shard < cluster->map->shards_count; shard++) {

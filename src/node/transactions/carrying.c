@@ -617,7 +617,6 @@ static bool make_parts(struct carrying *carrying) {
     for (size_t i = 0; i < fetches_count(carrying) && is_loaded; i++) {
         const struct fetch *fetch = fetch_at(carrying, i);
         is_loaded = !fetch->is_for_scratch || scratch_load(scratch, buffer_span(&fetch->effects));
-        shard_clocks_note_loaded(carrying, scratch, mentions_key(&carrying->mentions, fetch->key));
     }
     for (uint32_t i = 0; i < plan->commands_count && is_loaded && plan->error == NULL; i++) {
         struct plan_command *planned = &plan->commands[i];

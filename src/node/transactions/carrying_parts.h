@@ -44,12 +44,7 @@ struct fetch {
 
 /* The time at which a shard runs its part: shard_clocks.h. */
 struct shard_clock {
-    enum {
-        SHARD_CLOCK_UNKNOWN,
-        SHARD_CLOCK_ASKED,
-        SHARD_CLOCK_REPORTED,
-        SHARD_CLOCK_ESTIMATED
-    } state;
+    enum { SHARD_CLOCK_UNKNOWN, SHARD_CLOCK_ASKED, SHARD_CLOCK_REPORTED } state;
     int64_t now_ms;
 };
 

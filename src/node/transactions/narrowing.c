@@ -109,8 +109,7 @@ static bool choose_views(struct carrying *carrying, uint32_t index) {
 
 void narrowing_begin(struct carrying *carrying) {
     const struct plan *plan = carrying->plan;
-    if (carrying->finds_keys ||
-        atomic_load(&plan->connection->home->node->features.known) < FEATURES_SHARDING) {
+    if (carrying->finds_keys) {
         return;
     }
     /* The shards cannot show what a command would see after a flush. */

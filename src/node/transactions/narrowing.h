@@ -9,7 +9,7 @@
  *   JSON.MSET                        a preview per key     none: the shards run the command
  *
  * A probe includes a small value, so small values need no further round trip. Inputs are copied
- * whole if other commands in the scratch use them, or if a node lacks FEATURES_SHARDING.
+ * whole if other commands in the scratch use them.
  *
  * Only for carrying.c. Thread: the connection's home.
  */

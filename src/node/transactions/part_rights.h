@@ -3,8 +3,7 @@
  * therefore runs in full even if the user is changed or deleted, or is missing on a new primary.
  *
  * A record has the rules as the argument of the word `as`: the user's name and selectors, one per
- * line, without passwords. A second `as` has only the name. Earlier versions take the first
- * for an unknown user, and then use the second.
+ * line, without passwords. A second `as` has only the name, and logs the resolver in as that user.
  *
  * Lifecycle: a zeroed struct has no rules; part_rights_clear(). Thread: the one that has the
  * tunnel.

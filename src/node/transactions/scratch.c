@@ -6,7 +6,6 @@
 #include "core/commands/keyspace/carriage.h"
 #include "node/forwarding/forwarding.h"
 #include "node/worker/access/permission.h"
-#include "node/worker/admission/feature_admission.h"
 #include "node/worker/running/crash_details.h"
 
 #define SCRATCH_IDLE_MS 1000
@@ -111,8 +110,6 @@ struct scratch *scratch_begin(struct worker *worker, const struct scratch_listen
             .keyspace = keyspace_new(node->store_options, 1, node->keyspace->database_count, seeds),
             .options = &scratch->options,
             .random = &worker->random,
-            .request_level = feature_admission_request_level,
-            .level_context = worker->node,
             .observer = {.context = scratch,
                          .effect = note_effect,
                          .event = note_event,

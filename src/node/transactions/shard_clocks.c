@@ -1,8 +1,6 @@
 #include "node/transactions/shard_clocks.h"
 
 #include "base/numbers.h"
-#include "core/store/hash/expiring_value.h"
-#include "core/store/value.h"
 #include "node/worker/state/worker.h"
 
 /* Returns the clock of the key's shard. */
@@ -28,26 +26,9 @@ void shard_clocks_take(struct carrying *carrying, struct scratch_key key) {
     plan_take_string(plan_part_of_key(carrying->plan, key.database, key.key), &answer);
     clock->state = SHARD_CLOCK_REPORTED;
     if (answer.length == 0 || !number_parse(buffer_span(&answer), &clock->now_ms)) {
-        clock->state = SHARD_CLOCK_ESTIMATED;
         clock->now_ms = carrying->plan->connection->home->now_ms;
     }
     buffer_free(&answer);
-}
-
-void shard_clocks_note_loaded(struct carrying *carrying, const struct scratch *scratch,
-                              struct scratch_key key) {
-    struct shard_clock *clock = clock_of(carrying, key);
-    const struct entry *entry =
-        clock->state == SHARD_CLOCK_ESTIMATED ? scratch_find(scratch, key) : NULL;
-    if (entry == NULL) {
-        return;
-    }
-    if (entry_expiry(entry) != ENTRY_NO_EXPIRY && entry_expiry(entry) <= clock->now_ms) {
-        clock->now_ms = entry_expiry(entry) - 1;
-    }
-    if (entry_is_expiring_hash(entry) && expiring_value_is_past(entry, clock->now_ms)) {
-        clock->now_ms = type_of(entry)->earliest(entry) - 1;
-    }
 }
 
 /* Returns the slowest of the known clocks. */
@@ -75,7 +56,7 @@ void shard_clocks_apply(const struct carrying *carrying, struct scratch *scratch
     for (uint32_t i = mentions->first[command]; i < mentions->first[command + 1]; i++) {
         const struct scratch_key key = mentions_key(mentions, mentions->items[i].key);
         const struct shard_clock *clock = clock_of(carrying, key);
-        ASSERT(clock->state == SHARD_CLOCK_REPORTED || clock->state == SHARD_CLOCK_ESTIMATED);
+        ASSERT(clock->state == SHARD_CLOCK_REPORTED);
         slowest_ms = clock->now_ms < slowest_ms ? clock->now_ms : slowest_ms;
         fastest_ms = clock->now_ms > fastest_ms ? clock->now_ms : fastest_ms;
         if (sets_ttls) {

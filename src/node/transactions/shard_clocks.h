@@ -9,9 +9,6 @@
  *   MSETEX                each key expires by its own shard's clock. The new TTL counts from the
  *                         fastest clock, so that it ends early on no shard
  *
- * A shard of an older version reports no clock. The coordinator then uses its own, but stays before
- * the expiration time of every key that the shard has sent.
- *
  * Thread: the connection's home.
  */
 #ifndef TARN_TRANSACTIONS_SHARD_CLOCKS_H
@@ -23,9 +20,6 @@
 void shard_clocks_ask(struct carrying *carrying, struct scratch_key key);
 /* Takes the answer to that request, if one is due. Call it in the order of shard_clocks_ask(). */
 void shard_clocks_take(struct carrying *carrying, struct scratch_key key);
-/* Corrects the estimated clock of an older shard by a key that has just been loaded. */
-void shard_clocks_note_loaded(struct carrying *carrying, const struct scratch *scratch,
-                              struct scratch_key key);
 /* Sets the time of the scratch for the plan's command with this index. */
 void shard_clocks_apply(const struct carrying *carrying, struct scratch *scratch, uint32_t command);
 

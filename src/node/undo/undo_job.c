@@ -70,8 +70,7 @@ static void read_node(struct undo_job *job) {
         const struct map *map = node->cluster->map;
         map_add_slots(map, map->nodes[node->cluster->myself].shard, &job->owned);
         job->sharded = map->sharded;
-        job->has_whole_databases =
-            map_uses_unsharded(map) || atomic_load(&node->features.allowed) >= FEATURES_ONE_SERVER;
+        job->has_whole_databases = map_uses_unsharded(map);
     }
 }
 

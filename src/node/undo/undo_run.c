@@ -209,7 +209,7 @@ static void choose_names(struct run *run, struct slot_set *slots) {
 
 /* Whether the job may be about keys of whole databases. */
 static bool wants_whole_databases(const struct undo_job *job) {
-    return job->has_whole_databases &&
+    return job->server->node.cluster != NULL &&
            !database_set_has(&job->sharded, job->request.choice.database);
 }
 

@@ -71,7 +71,7 @@ static inline uint16_t map_facts_port(const struct map_facts *facts, bool wants_
 }
 
 /* The further ports that a node announces for clients. 0: the node has no such port. These ports
- * are not part of the facts, because versions before FEATURES_ONE_SERVER must read the facts. */
+ * are not part of the facts, whose encoding is older. */
 struct map_ports {
     uint16_t standalone;
     uint16_t standalone_tls;

@@ -64,10 +64,8 @@
  *   80    release       node (a stand-in that is not electable), peer (its new shard's id): it
  *                       becomes a spare again
  *
- * Every change answers NULL, or Redis' error for whoever asked. Kind numbers are permanent. Those
- * from 32 on need the level FEATURES_MOVES, those from 40 on FEATURES_LINKS, those from 48 on
- * FEATURES_ONE_SERVER, those from 56 on FEATURES_PEERS, those from 64 on FEATURES_SHARDING,
- * those from 72 on FEATURES_SITES, and those from 80 on FEATURES_REPAIRS.
+ * Every change answers NULL, or Redis' error for whoever asked. Kind numbers are permanent. A new
+ * kind needs a new feature level (core/store/features.h).
  */
 #ifndef TARN_MAP_MAP_CHANGE_H
 #define TARN_MAP_MAP_CHANGE_H

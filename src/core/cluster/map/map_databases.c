@@ -42,13 +42,12 @@ uint16_t map_owner_count(const struct map *map) {
     return count;
 }
 
-uint16_t map_sharded_level(const struct database_set *sharded) {
-    return database_set_threshold(sharded) == 0 ? FEATURES_SHARDING : FEATURES_ONE_SERVER;
-}
-
 uint16_t map_databases_level(const struct map *map) {
     const bool is_default = map->used_databases == 1 && database_set_has(&map->sharded, 0);
-    return is_default ? 0 : map_sharded_level(&map->sharded);
+    if (is_default) {
+        return 0;
+    }
+    return database_set_threshold(&map->sharded) == 0 ? FEATURES_SHARDING : FEATURES_ONE_SERVER;
 }
 
 bool map_unshards_copies(const struct map *map, const struct database_set *sharded) {

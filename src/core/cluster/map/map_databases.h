@@ -30,8 +30,6 @@ static inline bool map_keeps_slot(const struct map *map, uint16_t slot) {
 
 /* Returns the feature level that is needed to store the map's databases. */
 uint16_t map_databases_level(const struct map *map);
-/* Returns the feature level that is needed to propose this set of sharded databases. */
-uint16_t map_sharded_level(const struct database_set *sharded);
 
 /* Whether an unsharded database is among those that the cluster may have used. */
 static inline bool map_uses_unsharded(const struct map *map) {

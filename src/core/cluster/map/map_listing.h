@@ -8,7 +8,6 @@
  *   10      1     copies
  *   11      1     flags (1: spare, 2: replaced, 4: initial, 8: stand-in, 16: released)
  *
- * The last two flags need FEATURES_REPAIRS.
  */
 #ifndef TARN_MAP_MAP_LISTING_H
 #define TARN_MAP_MAP_LISTING_H
@@ -37,7 +36,7 @@ bool map_listing_read(struct span *bytes, struct map_listing *listing);
 void map_listings_write(const struct map *map, struct buffer *out);
 bool map_listings_read(struct map *map, struct span *bytes);
 
-/* Whether any listing has a flag that needs FEATURES_REPAIRS. */
+/* Whether any listing has one of the last two flags. */
 bool map_listings_have_stand_ins(const struct map *map);
 /* Whether the node's shard has more members in the node's site than the node's cluster-copies.
  * Replaced members do not count. */

@@ -14,8 +14,8 @@
  *     that is still on its way.
  *  3. Committed slots stay with the target, however the move ends.
  *
- * Moves need the level FEATURES_MOVES. They are not in the map's bytes; the group's state has them
- * behind those (core/cluster/member/formats/member_state.h).
+ * Moves are not in the map's bytes. The group's state has them after those
+ * (core/cluster/member/formats/member_state.h).
  */
 #ifndef TARN_MAP_MAP_MOVES_H
 #define TARN_MAP_MAP_MOVES_H

@@ -16,7 +16,7 @@
  *  2. A remote node in the in-sync set is complete. A remote standby node is not a reserve.
  *  3. With two sites, no slot is marked as migrating or importing.
  *
- * Sites need FEATURES_SITES. Encoding, at the end of the group's state:
+ * Encoding, at the end of the group's state:
  *   SIZE  MEANING
  *   64    two names, padded with zeros
  *   1     flags (1: the second site is home, 2: a switchover is in progress)
@@ -100,7 +100,7 @@ void map_sites_promote(struct map *map, const struct map_promotion *promotion);
 
 /* ---- encoding: each reader consumes its bytes, and returns false if they are invalid ---- */
 
-/* Whether the topology has anything that needs FEATURES_SITES. */
+/* Whether the topology uses sites. */
 bool map_sites_are_used(const struct map *map);
 void map_sites_write(const struct map *map, struct buffer *out);
 bool map_sites_read(struct map *map, struct span *bytes);

@@ -20,6 +20,7 @@ struct map_peer {
     bool is_connected;
     bool is_suspected; /* silent, and the group has not decided yet: "fail?" */
     bool is_loading;
+    bool is_outdated; /* its version is too old for this cluster */
 };
 
 enum map_endpoint { MAP_ENDPOINT_IP, MAP_ENDPOINT_HOSTNAME, MAP_ENDPOINT_UNKNOWN };

@@ -197,7 +197,7 @@ struct member_plan {
     uint64_t allocate_bytes; /* of the log's file at once; 0: raft_store.h */
     struct map_facts facts;  /* of this node, as it announces them */
     struct member_settings settings;
-    uint16_t features;  /* that this node knows: FEATURES_KNOWN; 0: it is as version 0.1.0 was */
+    uint16_t features;  /* that this node knows (core/store/features.h) */
     uint32_t databases; /* that this node has; 0: it does not tell */
     /* The configured sharded databases, for its own group; or NULL. Must outlive the member. */
     const struct database_set *sharded;
@@ -525,7 +525,7 @@ struct member_site_status {
 };
 void member_site_status_read(struct member *member, struct member_site_status *status);
 
-/* What a node says of databases in its hello. All are 0 from an earlier version. */
+/* What a node says of databases in its hello. */
 struct member_databases {
     uint32_t own;    /* the node has so many */
     uint32_t least;  /* so many has each node of its map, as far as it has heard */
@@ -548,8 +548,8 @@ struct member_features {
     uint16_t used;           /* its group may write them */
 };
 struct member_features member_features(const struct member *member);
-/* Returns the level that a node has announced on its current link, or 0. */
-uint16_t member_features_of_link(const struct member *member, const struct raft_id *id);
+/* Whether the group is still below the oldest level. Writes and topology changes then wait. */
+bool member_awaits_level(const struct member *member);
 /* Appends the addresses of the map's nodes that do not know this level, or have not said so yet. */
 void member_features_behind(const struct member *member, uint16_t features, struct buffer *names);
 
@@ -560,6 +560,7 @@ struct member_peer {
     bool is_relayed;   /* messages for it go through other nodes */
     bool is_suspected; /* it is silent, and the group has not decided yet */
     bool is_loading;
+    bool is_outdated;  /* its version is too old for this cluster */
     uint64_t heard_ms; /* a message of it came, or the leader told that it hears it; 0: never */
     uint64_t position; /* of its log */
     enum member_disk disk;

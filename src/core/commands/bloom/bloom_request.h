@@ -6,13 +6,11 @@
 
 #include "core/commands/command.h"
 #include "core/store/bloom/bloom_value.h"
-#include "core/store/features.h"
 
 #define BLOOM_NOT_FOUND "ERR not found"
 
 /* Fields that the BF commands share in the command table. */
-#define BLOOM_WRITING_ROW                                                                          \
-    .features = FEATURES_DOCUMENTS, .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_INSERT), .group = "bf"
+#define BLOOM_WRITING_ROW .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_INSERT), .group = "bf"
 #define BLOOM_READING_ROW .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS), .group = "bf"
 
 /* The filter to create if the key is missing. */

@@ -2,7 +2,6 @@
 
 #include "base/memory.h"
 #include "core/commands/sorted_set/sorted.h"
-#include "core/store/features.h"
 
 #include <stdio.h>
 
@@ -164,7 +163,6 @@ const struct command geo_commands[] = {
         .name = "geoadd",
         .arity = -5,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE),
         .run = geoadd,
         .group = "geo",

@@ -6,7 +6,6 @@
 #include "core/commands/sorted_set/sorted.h"
 #include "core/commands/sorted_set/sorted_result.h"
 #include "core/commands/value_needs.h"
-#include "core/store/features.h"
 
 /* The form of a command: where its arguments stand, and which options it takes. */
 struct form {
@@ -537,7 +536,6 @@ const struct command geo_search_commands[] = {
         .name = "georadius",
         .arity = -6,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_MOVABLE_KEYS,
-        .features = FEATURES_COLLECTIONS,
         .keys = {SOURCE(1), TARGET("STORE", 6), TARGET("STOREDIST", 6)},
         .find_keys = find_keys,
         .run = georadius,
@@ -569,7 +567,6 @@ const struct command geo_search_commands[] = {
         .name = "georadiusbymember",
         .arity = -5,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_MOVABLE_KEYS,
-        .features = FEATURES_COLLECTIONS,
         .keys = {SOURCE(1), TARGET("STORE", 5), TARGET("STOREDIST", 5)},
         .find_keys = find_keys,
         .run = georadiusbymember,
@@ -613,7 +610,6 @@ const struct command geo_search_commands[] = {
         .name = "geosearchstore",
         .arity = -8,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .step = 1}, SOURCE(2)},
         .run = geosearchstore,
         .skips_value = value_skip_first,

@@ -2,7 +2,6 @@
 
 #include "core/commands/arguments.h"
 #include "core/commands/hash/hash_arguments.h"
-#include "core/store/features.h"
 #include "core/store/fields.h"
 
 #define PREFETCHED_FIELDS 16
@@ -210,7 +209,7 @@ static void hpersist(struct call *call) {
 /* ---- rows ---- */
 
 #define EXPIRE_ROW                                                                                 \
-    .arity = -6, .flags = COMMAND_WRITE | COMMAND_FAST, .features = FEATURES_COLLECTIONS,          \
+    .arity = -6, .flags = COMMAND_WRITE | COMMAND_FAST,                                            \
     .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE), .group = "hash", .since = "7.4.0",             \
     .complexity = "O(N) where N is the number of fields given."
 #define TIME_ROW                                                                                   \

@@ -3,7 +3,6 @@
 #include "core/commands/arguments.h"
 #include "core/commands/hash/hash_arguments.h"
 #include "core/commands/result_size.h"
-#include "core/store/features.h"
 
 /* Answers whether the field is there. */
 static bool reply_found(struct call *call, struct place *place, struct span field,
@@ -180,7 +179,6 @@ const struct command hash_timed_commands[] = {
         .name = "hgetex",
         .arity = -5,
         .flags = COMMAND_WRITE | COMMAND_FAST,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_ACCESS | KEY_UPDATE),
         .run = hgetex,
         .group = "hash",
@@ -194,7 +192,6 @@ const struct command hash_timed_commands[] = {
         .name = "hsetex",
         .arity = -6,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_FAST,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE),
         .run = hsetex,
         .group = "hash",

@@ -4,7 +4,6 @@
 #include "core/commands/arguments.h"
 #include "core/commands/hyperloglog/registers.h"
 #include "core/commands/string/string.h"
-#include "core/store/features.h"
 
 void hyperloglog_reply_damaged(struct call *call) {
     reply_error(call->reply, "INVALIDOBJ Corrupted HLL object detected");
@@ -373,7 +372,6 @@ const struct command hyperloglog_commands[] = {
         .name = "pfadd",
         .arity = -2,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_FAST,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_INSERT),
         .run = pfadd,
         .group = "hyperloglog",
@@ -404,7 +402,6 @@ const struct command hyperloglog_commands[] = {
         .name = "pfmerge",
         .arity = -2,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_RW | KEY_ACCESS | KEY_INSERT, .begin = 1, .step = 1},
                  {.flags = KEY_RO | KEY_ACCESS, .begin = 2, .last = -1, .step = 1}},
         .run = pfmerge,

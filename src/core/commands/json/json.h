@@ -10,13 +10,12 @@
 #define TARN_COMMANDS_JSON_H
 
 #include "core/commands/command.h"
-#include "core/store/features.h"
 
 /* The shared fields of the rows with one key. */
 #define JSON_READS                                                                                 \
     .flags = COMMAND_READONLY, .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS), .group = "json"
 #define JSON_WRITES(more_flags)                                                                    \
-    .flags = COMMAND_WRITE | (more_flags), .features = FEATURES_DOCUMENTS,                         \
+    .flags = COMMAND_WRITE | (more_flags),                                                         \
     .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_ACCESS | KEY_UPDATE), .group = "json"
 
 #define JSON_BY_PATH "O(P) where P is the number of values that the path visits."

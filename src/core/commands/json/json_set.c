@@ -387,7 +387,6 @@ const struct command json_set_commands[] = {
         .name = "json.mset",
         .arity = -4,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
-        .features = FEATURES_DOCUMENTS,
         .keys =
             {{.flags = KEY_RW | KEY_ACCESS | KEY_UPDATE, .begin = 1, .last = -1, .step = TRIPLE}},
         .cross_shard = CROSS_SHARD_EACH_KEY,

@@ -18,9 +18,9 @@
  *   mark   -              no effects, but the text of a stream's last id; "0-0" for anything else
  *   track  -              nothing. Only this view has the key tracked for the client's cache
  *   clock  -              no effects, but the Unix time in ms by which the shard judges expiration
- *                         in this transaction. Versions before 0.4.0 answer with the stub
+ *                         in this transaction
  *
- * These views need FEATURES_SHARDING. Numbers are varints, and strings follow their lengths.
+ * In the following views, numbers are varints, and strings follow their lengths.
  *
  *   probe   -              carriage_members_count(); then 1 and the whole view of a small value, or
  *                          0 and the stub
@@ -35,7 +35,7 @@
  * the mark, or when a change of the stream wakes the command. A key of any other type has something
  * when it exists. The reply is OK, or nil when the time is over.
  *
- * With FEATURES_SHARDING, a mark can be CARRIAGE_GROUP_MARK and the name of a consumer group. The
+ * A mark can also be CARRIAGE_GROUP_MARK and the name of a consumer group. The
  * stream then has something when that group has undelivered entries or no longer exists.
  */
 #ifndef TARN_COMMANDS_CARRIAGE_H

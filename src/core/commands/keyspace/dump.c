@@ -3,12 +3,10 @@
 #include "base/headroom.h"
 #include "core/commands/arguments.h"
 #include "core/commands/keyspace/restoring.h"
-#include "core/commands/stream/stream_limits.h"
 #include "core/commands/string/string.h"
 #include "core/commands/value_needs.h"
 #include "core/store/access.h"
 #include "core/store/compression/compression_sweep.h"
-#include "core/store/features.h"
 #include "core/store/json/json_import.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
@@ -197,22 +195,6 @@ static bool decode(struct call *call, const struct place *place, struct restorin
     }
 }
 
-/* Returns whether all nodes can read the decoded value. If not, replies with an error or leaves the
- * restoring unfinished, so that the admission of the next run waits for the feature level. */
-static bool has_level(struct call *call, struct restoring *restored) {
-    const struct value_content *content = &restored->content;
-    if (content->kind != ENTRY_STREAM_LARGE ||
-        !stream_is_extended((const struct stream_value *)(uintptr_t)content->fixed)) { // NOLINT
-        return true;
-    }
-    if (call->restoring != NULL && restored->awaited_level == 0) {
-        restored->awaited_level = FEATURES_AGING;
-        restored->is_unfinished = true;
-        return false;
-    }
-    return stream_limit_admit_extended(call);
-}
-
 /* The entry's access data, from whichever option fits the policy. Adaptive policies use both. */
 static int64_t access_of(const struct call *call, const struct store *store,
                          const struct restore_options *options) {
@@ -290,7 +272,7 @@ static void restore_run(struct call *call, struct restoring *restoring) {
     }
     int64_t expiry_ms;
     if (parse_expiry(call, restoring, options.is_absolute, &expiry_ms) &&
-        decode(call, &place, restoring) && has_level(call, restoring)) {
+        decode(call, &place, restoring)) {
         put_restored(call, &place, restoring, &options, expiry_ms);
         reply_ok(call->reply);
     }
@@ -312,16 +294,10 @@ static void restore(struct call *call) {
 
 static const char *const tips_of_dump[] = {"nondeterministic_output", NULL};
 
-/* Returns the level of the payload's type. has_level() checks what only decoding can tell. */
-static unsigned restore_features(const struct span *args, uint32_t args_count) {
-    (void)args_count;
-    return value_dump_type_features(args[DUMPED]);
-}
-
 #define RESTORE_ROW                                                                                \
     .arity = -4, .rules = RULE_RESTORES, .categories = CATEGORY_KEYSPACE | CATEGORY_DANGEROUS,     \
     .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = KEY, .step = 1}}, .run = restore,             \
-    .skips_value = value_skip_all, .find_features = restore_features,                              \
+    .skips_value = value_skip_all,                                                                 \
     .complexity = "O(N) where N is the number of bytes in the value",                              \
     .syntax = "key ttl(integer) serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] "           \
               "[FREQ frequency(integer)]"

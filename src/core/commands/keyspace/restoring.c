@@ -15,7 +15,6 @@ void restoring_init(struct restoring *restoring, int64_t now_ms) {
     restoring->is_decoding = false;
     restoring->translated = BUFFER_EMPTY;
     restoring->content = VALUE_CONTENT_EMPTY;
-    restoring->awaited_level = 0;
 }
 
 /* Adds the next piece of the payload to the checksum. True: that was the last one. */
@@ -58,10 +57,6 @@ static enum value_decode_status begin(struct restoring *restoring, struct store 
 
 enum restoring_status restoring_step(struct restoring *restoring, struct store *store,
                                      struct span dumped, enum value_decode_status *decoded) {
-    if (restoring->awaited_level != 0) {
-        *decoded = VALUE_DECODED;
-        return RESTORING_OVER;
-    }
     if (dumped.length < DUMP_FOOTER_BYTES) {
         return RESTORING_WRONG_FOOTER;
     }

@@ -33,7 +33,6 @@ struct restoring {
     struct buffer translated;
     unsigned version;
     struct value_content content;
-    unsigned awaited_level; /* not 0: the content is complete, and needs this feature level */
 };
 
 void restoring_init(struct restoring *restoring, int64_t now_ms);

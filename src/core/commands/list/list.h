@@ -13,7 +13,6 @@
 #define TARN_COMMANDS_LIST_H
 
 #include "core/commands/command.h"
-#include "core/store/features.h"
 #include "core/store/list/list_value.h"
 
 extern const struct command list_commands[];

@@ -7,7 +7,6 @@
 #include "core/commands/keyspace/keys.h"
 #include "core/commands/long_read/reads.h"
 #include "core/commands/result_size.h"
-#include "core/store/features.h"
 #include "core/store/value.h"
 
 bool set_read(struct call *call, uint32_t i, struct set_view *set) {
@@ -276,7 +275,6 @@ const struct command set_commands[] = {
         .name = "sadd",
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_FAST,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_INSERT),
         .element = 2,
         .run = sadd,
@@ -342,7 +340,6 @@ const struct command set_commands[] = {
         .name = "smove",
         .arity = 4,
         .flags = COMMAND_WRITE | COMMAND_FAST,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_RW | KEY_ACCESS | KEY_DELETE, .begin = 1, .step = 1},
                  {.flags = KEY_RW | KEY_INSERT, .begin = 2, .step = 1}},
         .run = smove,
@@ -358,7 +355,6 @@ const struct command set_commands[] = {
         .arity = -2,
         .flags = COMMAND_WRITE | COMMAND_FAST,
         .rules = RULE_DELETES | RULE_TAKES_COUNT,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_ACCESS | KEY_DELETE),
         .run = spop,
         .group = "set",
@@ -386,7 +382,6 @@ const struct command set_commands[] = {
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_FAST,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_DELETE),
         .element = 2,
         .run = srem,

@@ -11,7 +11,6 @@
 #include "core/commands/result_size.h"
 #include "core/commands/set/set.h"
 #include "core/commands/value_needs.h"
-#include "core/store/features.h"
 #include "core/store/value.h"
 
 #include <stdlib.h>
@@ -478,7 +477,6 @@ const struct command set_algebra_commands[] = {
         .name = "sdiffstore",
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .step = 1}, KEYS_OF_SETS(2)},
         .run = sdiffstore,
         .skips_value = value_skip_first,
@@ -520,7 +518,6 @@ const struct command set_algebra_commands[] = {
         .name = "sinterstore",
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .step = 1}, KEYS_OF_SETS(2)},
         .run = sinterstore,
         .skips_value = value_skip_first,
@@ -560,7 +557,6 @@ const struct command set_algebra_commands[] = {
         .name = "sunionstore",
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .step = 1}, KEYS_OF_SETS(2)},
         .run = sunionstore,
         .skips_value = value_skip_first,

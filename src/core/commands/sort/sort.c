@@ -6,7 +6,6 @@
 #include "core/commands/sort/sort_items.h"
 #include "core/commands/sort/sort_pattern.h"
 #include "core/commands/value_needs.h"
-#include "core/store/features.h"
 #include "core/store/value.h"
 
 #include <errno.h>
@@ -444,7 +443,6 @@ const struct command sort_commands[] = {
         .name = "sort",
         .arity = -2,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
-        .features = FEATURES_COLLECTIONS,
         .categories = SORT_CATEGORIES,
         .keys = {SORT_KEY,
                  SORT_PATTERNS,

@@ -2,7 +2,6 @@
 
 #include "base/memory.h"
 #include "core/commands/collection.h"
-#include "core/store/features.h"
 
 #include <math.h>
 
@@ -355,7 +354,6 @@ const struct command sorted_commands[] = {
         .name = "zadd",
         .arity = -4,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_FAST,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE),
         .element = 3,
         .run = zadd,
@@ -383,7 +381,6 @@ const struct command sorted_commands[] = {
         .name = "zincrby",
         .arity = 4,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_FAST,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_ACCESS | KEY_UPDATE),
         .element = 3,
         .run = zincrby,
@@ -437,7 +434,6 @@ const struct command sorted_commands[] = {
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_FAST,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_DELETE),
         .element = 2,
         .run = zrem,

@@ -3,7 +3,6 @@
 #include "base/memory.h"
 #include "core/commands/sorted_set/sorted_merge.h"
 #include "core/commands/value_needs.h"
-#include "core/store/features.h"
 #include "core/store/value.h"
 
 enum operation {
@@ -246,7 +245,6 @@ const struct command sorted_algebra_commands[] = {
         .name = "zdiffstore",
         .arity = -4,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_MOVABLE_KEYS,
-        .features = FEATURES_COLLECTIONS,
         .keys = DESTINATION_AND_SOURCES,
         .run = zdiffstore,
         .skips_value = value_skip_first,
@@ -287,7 +285,6 @@ const struct command sorted_algebra_commands[] = {
         .name = "zinterstore",
         .arity = -4,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_MOVABLE_KEYS,
-        .features = FEATURES_COLLECTIONS,
         .keys = DESTINATION_AND_SOURCES,
         .run = zinterstore,
         .skips_value = value_skip_first,
@@ -314,7 +311,6 @@ const struct command sorted_algebra_commands[] = {
         .name = "zunionstore",
         .arity = -4,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_MOVABLE_KEYS,
-        .features = FEATURES_COLLECTIONS,
         .keys = DESTINATION_AND_SOURCES,
         .run = zunionstore,
         .skips_value = value_skip_first,

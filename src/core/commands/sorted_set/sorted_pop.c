@@ -2,7 +2,6 @@
 
 #include "core/commands/result_size.h"
 #include "core/commands/wait.h"
-#include "core/store/features.h"
 
 /* The options of one command. */
 struct pop {
@@ -214,7 +213,6 @@ const struct command sorted_pop_commands[] = {
         .arity = -5,
         .flags = COMMAND_WRITE | COMMAND_BLOCKING | COMMAND_MOVABLE_KEYS,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = POPS, .begin = 2, .keynum_first = 1, .keynum_step = 1}},
         .run = bzmpop,
         .cross_shard = CROSS_SHARD_FIRST_KEY,
@@ -231,7 +229,6 @@ const struct command sorted_pop_commands[] = {
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_BLOCKING | COMMAND_FAST,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = POPS, .begin = 1, .last = -2, .step = 1}},
         .run = bzpopmax,
         .cross_shard = CROSS_SHARD_FIRST_KEY,
@@ -247,7 +244,6 @@ const struct command sorted_pop_commands[] = {
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_BLOCKING | COMMAND_FAST,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = POPS, .begin = 1, .last = -2, .step = 1}},
         .run = bzpopmin,
         .cross_shard = CROSS_SHARD_FIRST_KEY,
@@ -263,7 +259,6 @@ const struct command sorted_pop_commands[] = {
         .arity = -4,
         .flags = COMMAND_WRITE | COMMAND_MOVABLE_KEYS,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = POPS, .begin = 1, .keynum_first = 1, .keynum_step = 1}},
         .run = zmpop,
         .cross_shard = CROSS_SHARD_FIRST_KEY,
@@ -279,7 +274,6 @@ const struct command sorted_pop_commands[] = {
         .arity = -2,
         .flags = COMMAND_WRITE | COMMAND_FAST,
         .rules = RULE_DELETES | RULE_TAKES_COUNT,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(POPS),
         .run = zpopmax,
         .group = "sorted-set",
@@ -294,7 +288,6 @@ const struct command sorted_pop_commands[] = {
         .arity = -2,
         .flags = COMMAND_WRITE | COMMAND_FAST,
         .rules = RULE_DELETES | RULE_TAKES_COUNT,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(POPS),
         .run = zpopmin,
         .group = "sorted-set",

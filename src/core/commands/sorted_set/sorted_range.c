@@ -1,7 +1,5 @@
 #include "core/commands/sorted_set/sorted.h"
 
-#include "core/store/features.h"
-
 #include <math.h>
 
 /* ---- ranges ---- */
@@ -203,7 +201,6 @@ const struct command sorted_range_commands[] = {
         .arity = 4,
         .flags = COMMAND_WRITE,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_DELETE),
         .run = zremrangebylex,
         .group = "sorted-set",
@@ -218,7 +215,6 @@ const struct command sorted_range_commands[] = {
         .arity = 4,
         .flags = COMMAND_WRITE,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_DELETE),
         .run = zremrangebyrank,
         .group = "sorted-set",
@@ -233,7 +229,6 @@ const struct command sorted_range_commands[] = {
         .arity = 4,
         .flags = COMMAND_WRITE,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_DELETE),
         .run = zremrangebyscore,
         .group = "sorted-set",

@@ -4,7 +4,6 @@
 #include "core/commands/result_size.h"
 #include "core/commands/sorted_set/sorted_result.h"
 #include "core/commands/value_needs.h"
-#include "core/store/features.h"
 
 /* The options of one command. */
 struct request {
@@ -243,7 +242,6 @@ const struct command sorted_walk_commands[] = {
         .name = "zrangestore",
         .arity = -5,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .step = 1},
                  {.flags = KEY_RO | KEY_ACCESS, .begin = 2, .step = 1}},
         .run = zrangestore,

@@ -209,20 +209,6 @@ static void xadd(struct call *call) {
     stream_reply_id(call->reply, add.id);
 }
 
-/* IDMP and IDMPAUTO need a later level. They stand before the id, which is "*" then. */
-static unsigned xadd_features(const struct span *args, uint32_t args_count) {
-    unsigned level = FEATURES_COLLECTIONS;
-    for (uint32_t i = 2; i < args_count; i++) {
-        if (span_equal(args[i], span_of("*", 1))) {
-            return level;
-        }
-        if (span_is(args[i], "idmp") || span_is(args[i], "idmpauto")) {
-            level = FEATURES_STREAMS_8_8;
-        }
-    }
-    return FEATURES_COLLECTIONS;
-}
-
 /* ---- XTRIM, XLEN, XSETID ---- */
 
 static void xtrim(struct call *call) {
@@ -366,8 +352,6 @@ const struct command stream_commands[] = {
         .name = "xadd",
         .arity = -5,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_FAST,
-        .features = FEATURES_COLLECTIONS,
-        .find_features = xadd_features,
         .keys = {{.flags = KEY_RW | KEY_UPDATE,
                   .begin = 1,
                   .step = 1,
@@ -398,7 +382,6 @@ const struct command stream_commands[] = {
         .name = "xsetid",
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_FAST,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE),
         .run = xsetid,
         .group = "stream",
@@ -413,7 +396,6 @@ const struct command stream_commands[] = {
         .arity = -4,
         .flags = COMMAND_WRITE,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_DELETE),
         .run = xtrim,
         .group = "stream",

@@ -5,8 +5,6 @@
 
 #include "core/commands/command.h"
 #include "core/commands/stream/stream_effects.h"
-#include "core/commands/stream/stream_limits.h"
-#include "core/store/features.h"
 
 extern const struct command stream_commands[];
 extern const struct command stream_delete_commands[];
@@ -155,5 +153,16 @@ bool stream_is_needed(const struct stream_value *stream, struct stream_id id);
 /* Without an event. */
 enum stream_deletion stream_run_delete(struct call *call, struct place *place, struct stream_id id,
                                        enum stream_references references);
+
+#define STREAM_TOO_MANY_CONSUMERS "ERR the consumer group has too many consumers"
+
+/* Returns whether a group, consumer or producer can be added to `count` existing ones. If not,
+ * replies with the error. */
+static inline bool stream_admits_name(struct call *call, uint32_t count, const char *error) {
+    if (count == STREAM_NAMES_MAX) {
+        reply_error(call->reply, error);
+    }
+    return count < STREAM_NAMES_MAX;
+}
 
 #endif

@@ -173,10 +173,9 @@ struct stream_consumer *stream_consumer_for(struct call *call, struct place *pla
     if (consumer != NULL) {
         return consumer;
     }
-    if (!stream_limit_admit(call, &stream_consumers_limit, group_consumer_count(group))) {
+    if (!stream_admits_name(call, group_consumer_count(group), STREAM_TOO_MANY_CONSUMERS)) {
         return NULL;
     }
-    stream_limit_mark(call, place, &stream_consumers_limit, group_consumer_count(group));
     call_emit(call, place,
               &(struct effect){.kind = EFFECT_STREAM_CONSUMER_CREATE,
                                .event = EVENT_XGROUP_CREATECONSUMER_ID,

@@ -114,10 +114,9 @@ static void xgroup_create(struct call *call) {
         return;
     }
     const uint32_t groups = stream == NULL ? 0 : stream_group_count(stream);
-    if (!stream_limit_admit(call, &stream_groups_limit, groups)) {
+    if (!stream_admits_name(call, groups, "ERR the stream has too many consumer groups")) {
         return;
     }
-    stream_limit_mark(call, &place, &stream_groups_limit, groups);
     arguments_notify_new(call, &place);
     stream_emit_group(call, &place, EFFECT_STREAM_GROUP_CREATE, EVENT_XGROUP_CREATE_ID,
                       call->args[GROUP], id, limit_entries_read(stream, entries_read));
@@ -225,7 +224,6 @@ static const struct command xgroup_subcommands[] = {
         .name = "create",
         .arity = -5,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
-        .features = FEATURES_COLLECTIONS,
         .keys = SECOND_KEY(KEY_RW | KEY_INSERT),
         .run = xgroup_create,
         .group = "stream",
@@ -239,7 +237,6 @@ static const struct command xgroup_subcommands[] = {
         .name = "createconsumer",
         .arity = 5,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
-        .features = FEATURES_COLLECTIONS,
         .keys = SECOND_KEY(KEY_RW | KEY_INSERT),
         .run = xgroup_createconsumer,
         .group = "stream",
@@ -253,7 +250,6 @@ static const struct command xgroup_subcommands[] = {
         .arity = 5,
         .flags = COMMAND_WRITE,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = SECOND_KEY(KEY_RW | KEY_DELETE),
         .run = xgroup_delconsumer,
         .group = "stream",
@@ -267,7 +263,6 @@ static const struct command xgroup_subcommands[] = {
         .arity = 4,
         .flags = COMMAND_WRITE,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = SECOND_KEY(KEY_RW | KEY_DELETE),
         .run = xgroup_destroy,
         .group = "stream",
@@ -282,7 +277,6 @@ static const struct command xgroup_subcommands[] = {
         .name = "setid",
         .arity = -5,
         .flags = COMMAND_WRITE,
-        .features = FEATURES_COLLECTIONS,
         .keys = SECOND_KEY(KEY_RW | KEY_UPDATE),
         .run = xgroup_setid,
         .group = "stream",
@@ -304,7 +298,6 @@ const struct command stream_group_commands[] = {
         .arity = -4,
         .flags = COMMAND_WRITE | COMMAND_FAST,
         .rules = RULE_DELETES,
-        .features = FEATURES_COLLECTIONS,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE),
         .run = xack,
         .group = "stream",

@@ -170,7 +170,8 @@ static void digest_fields(const struct call *call, uint32_t first_field, char *d
 /* Returns whether the producer exists or can be added. If not, replies with an error. */
 static bool has_room(struct call *call, const struct stream_value *stream, struct span producer) {
     return producers_find(stream->producers, producer) != NULL ||
-           stream_limit_admit(call, &stream_producers_limit, producers_count(stream->producers));
+           stream_admits_name(call, producers_count(stream->producers),
+                              "ERR the stream has too many producers");
 }
 
 /* A redis-server has decided already: it hands on a new message with its id, and a repeated one
@@ -202,9 +203,6 @@ void stream_remember(struct call *call, struct place *place, const struct produc
     if (stream->producers == NULL) {
         struct producers_numbers numbers = numbers_of(call, stream);
         emit_numbers(call, place, &numbers);
-    }
-    if (producers_find(stream->producers, produced->producer) == NULL) {
-        stream_limit_mark(call, place, &stream_producers_limit, producers_count(stream->producers));
     }
     struct buffer value = BUFFER_EMPTY;
     stream_effect_produced(&value, produced);
@@ -328,7 +326,6 @@ const struct command stream_idempotence_commands[] = {
         .name = "xcfgset",
         .arity = -2,
         .flags = COMMAND_WRITE | COMMAND_FAST,
-        .features = FEATURES_STREAMS_8_8,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE),
         .run = xcfgset,
         .group = "stream",
@@ -341,7 +338,6 @@ const struct command stream_idempotence_commands[] = {
         .name = "xidmprecord",
         .arity = 5,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_FAST,
-        .features = FEATURES_STREAMS_8_8,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE),
         .run = xidmprecord,
         .group = "stream",

@@ -689,7 +689,7 @@ static bool check_group(struct call *call, const struct read *read, uint32_t key
     struct group_read group;
     return open_group(call, read, key, &group) &&
            (group_find(group.group, group.consumer) != NULL ||
-            stream_limit_admit(call, &stream_consumers_limit, group_consumer_count(group.group)));
+            stream_admits_name(call, group_consumer_count(group.group), STREAM_TOO_MANY_CONSUMERS));
 }
 
 /* XREADGROUP: reads each stream in turn, and blocks if none has entries for the consumer. */
@@ -762,7 +762,6 @@ const struct command stream_read_commands[] = {
         .name = "xreadgroup",
         .arity = -7,
         .flags = COMMAND_WRITE | COMMAND_BLOCKING | COMMAND_MOVABLE_KEYS,
-        .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_RO | KEY_ACCESS,
                   .keyword = "STREAMS",
                   .begin = 4,

@@ -129,7 +129,6 @@ const struct command stream_release_commands[] = {
         .name = "xnack",
         .arity = -7,
         .flags = COMMAND_WRITE | COMMAND_FAST,
-        .features = FEATURES_STREAMS_8_8,
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE),
         .run = xnack,
         .group = "stream",

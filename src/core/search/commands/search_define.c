@@ -5,7 +5,6 @@
 #include "core/search/commands/document_deletion.h"
 #include "core/search/commands/named_index.h"
 #include "core/search/run/search_merge.h"
-#include "core/store/features.h"
 
 /* Whether the user has the right on all keys that the index covers. If not, replies with an
  * error. A command from an imported file has no host, and no user. */
@@ -188,7 +187,6 @@ const struct command search_define_commands[] = {
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_ALL_WORKERS,
         .rules = RULE_SEARCHES,
         .categories = CATEGORY_SEARCH,
-        .features = FEATURES_SEARCH,
         .run = create,
         .group = "search",
         .since = "8.0.0",

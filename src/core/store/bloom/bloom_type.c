@@ -2,7 +2,6 @@
 
 #include "base/bytes.h"
 #include "core/store/bloom/bloom_codec.h"
-#include "core/store/features.h"
 #include "core/store/image/debug_digest.h"
 #include "core/store/value.h"
 
@@ -141,7 +140,6 @@ const struct type bloom_type = {
     .fits_pack = fits_pack,
     .is_pack = is_pack,
     .is_element = is_element,
-    .features = FEATURES_DOCUMENTS,
     .memory_bytes = bloom_memory_bytes,
     .free = bloom_free,
     .relocate = bloom_relocate,

@@ -1,7 +1,6 @@
 #include "core/store/type.h"
 
 #include "base/structures/listpack.h"
-#include "core/store/features.h"
 #include "core/store/hash/expiring_codec.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/image/debug_digest.h"
@@ -67,7 +66,6 @@ const struct type expiring_type = {
     .is_pack = expiring_value_is_pack,
     .is_element = is_element,
     .has_names = true,
-    .features = FEATURES_COLLECTIONS,
     .image_kind = IMAGE_PACK,
     .view = &expiring_value_view,
     .earliest = expiring_value_earliest,

@@ -5,7 +5,6 @@
 #include "base/paging.h"
 #include "base/varint.h"
 #include "core/store/adaptive/rebase.h"
-#include "core/store/features.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/index_catalog.h"
 #include "core/store/payload/value_codec.h"
@@ -612,35 +611,4 @@ bool image_report_escape(const struct image_reader *reader, struct buffer *repor
         "unknown record kind %u of type %u: the data is corrupt or was written by a newer version",
         bytes[1], bytes[2]);
     return true;
-}
-
-/* Returns the highest feature level that the record's type or elements need. */
-static unsigned record_features(struct image_record *record) {
-    unsigned level = value_type_features(record->key.type);
-    struct span name;
-    struct span value;
-    while (record->key.type == VALUE_STREAM && record->kind == IMAGE_ELEMENTS &&
-           image_next_element(&record->value, &name, &value)) {
-        const unsigned own = stream_element_features(name);
-        level = own > level ? own : level;
-    }
-    return level;
-}
-
-unsigned image_features(struct span bytes) {
-    struct image_reader reader;
-    struct image_record record;
-    unsigned level = 0;
-    image_reader_init(&reader, bytes);
-    while (image_read(&reader, &record) == IMAGE_DONE) {
-        unsigned own = record_features(&record);
-        level = own > level ? own : level;
-    }
-    if (reader.catalog.length > 0 && level < FEATURES_SEARCH) {
-        level = FEATURES_SEARCH;
-    }
-    if (reader.has_records && level < FEATURES_ONE_SERVER) {
-        level = FEATURES_ONE_SERVER;
-    }
-    return reader.has_libraries && level < FEATURES_COLLECTIONS ? FEATURES_COLLECTIONS : level;
 }

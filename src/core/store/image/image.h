@@ -203,8 +203,6 @@ enum image_status image_read(struct image_reader *reader, struct image_record *r
 /* After IMAGE_DAMAGED: if the reader stands at an escape that this version does not know, appends
  * "expected ..., found ..." with the escape's numbers, and returns true. */
 bool image_report_escape(const struct image_reader *reader, struct buffer *report);
-/* The highest level of core/store/features.h that a node needs for the values in these bytes. */
-unsigned image_features(struct span bytes);
 /* Appends the chunk's records of these slots. Returns false if the chunk is corrupt. */
 bool image_select_slots(struct span chunk, const struct slot_set *slots, struct buffer *selected);
 /* Takes an element from the front of a record's value. False: there are no more. */

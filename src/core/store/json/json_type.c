@@ -1,7 +1,6 @@
 #include "core/store/json/json_type.h"
 
 #include "base/paging.h"
-#include "core/store/features.h"
 #include "core/store/image/debug_digest.h"
 #include "core/store/json/json_parser.h"
 #include "core/store/json/json_pieces.h"
@@ -150,7 +149,6 @@ const struct type json_type = {
     .fits_pack = fits_pack,
     .is_pack = is_pack,
     .is_element = json_piece_is_valid,
-    .features = FEATURES_DOCUMENTS,
     .memory_bytes = memory_bytes,
     .free = json_tree_free,
     .relocate = json_tree_relocate,

@@ -1,7 +1,6 @@
 #include "core/store/type.h"
 
 #include "base/structures/listpack.h"
-#include "core/store/features.h"
 #include "core/store/image/debug_digest.h"
 #include "core/store/list/list_codec.h"
 #include "core/store/list/list_value.h"
@@ -58,7 +57,6 @@ const struct type list_type = {
     .unpack = list_value_unpack,
     .fits_pack = fits_pack,
     .is_pack = is_pack,
-    .features = FEATURES_COLLECTIONS,
     .image_kind = 7,
     .memory_bytes = list_value_memory_bytes,
     .clone = list_value_clone,

@@ -294,35 +294,6 @@ enum rdb_status translate_stream_8_8(struct span body, struct buffer *payload) {
     return translate_stream(body, RDB_TYPE_STREAM_8_8, payload);
 }
 
-bool stream_payload_is_extended(struct span payload) {
-    if (payload.length <= STREAM_LEGACY_GROUPS_MAX) {
-        return false; /* Each name takes several bytes. */
-    }
-    const uint8_t type = (uint8_t)payload.bytes[0];
-    struct translation stream = {.left = span_of(payload.bytes + 1, payload.length - 1)};
-    take(&stream, type < RDB_TYPE_STREAM_7_0 ? "(ss)nnn" : "(ss)nnnnnnnn");
-    uint64_t groups = take_count(&stream);
-    if (groups > STREAM_LEGACY_GROUPS_MAX) {
-        return true;
-    }
-    for (; groups > 0 && stream.status == RDB_DONE; groups--) {
-        take(&stream, type < RDB_TYPE_STREAM_7_0 ? "snn(idn)" : "snnn(idn)");
-        struct translation consumers = stream;
-        if (take_count(&consumers) > STREAM_LEGACY_CONSUMERS_MAX) {
-            return true;
-        }
-        take(&stream, type < RDB_TYPE_STREAM_7_2 ? "(sd(i))" : "(sdd(i))");
-        if (type == RDB_TYPE_STREAM_8_8) {
-            take(&stream, "(i)");
-        }
-    }
-    if (type < RDB_TYPE_STREAM_8_6) {
-        return false;
-    }
-    take(&stream, "nn");
-    return take_count(&stream) > STREAM_LEGACY_PRODUCERS_MAX;
-}
-
 /* ---- for Valkey ---- */
 
 bool valkey_has_other_form(const struct entry *entry) {

@@ -29,10 +29,6 @@ enum rdb_status translate_dragonfly_json(struct span body, struct buffer *payloa
 enum rdb_status translate_stream_8_6(struct span body, struct buffer *payload);
 enum rdb_status translate_stream_8_8(struct span body, struct buffer *payload);
 
-/* Returns whether a stream's payload exceeds a legacy limit (core/store/stream/stream_index.h).
- * Decodes nothing, and accepts corrupt input. */
-bool stream_payload_is_extended(struct span payload);
-
 /* The other direction, for data that is sent to a Valkey: as value_encode_piece(), but hashes whose
  * fields expire get the form that Valkey reads. Valkey has no producers and no released ids. A
  * stream with them is one piece: without the former, and the latter go to the consumer without a

@@ -5,7 +5,6 @@
 #include "core/store/access.h"
 #include "core/store/adaptive/rebase.h"
 #include "core/store/bloom/bloom_codec.h"
-#include "core/store/features.h"
 #include "core/store/hash/expiring_codec.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hash/hash_codec.h"
@@ -301,29 +300,9 @@ void rdb_type_describe(uint8_t type, unsigned version, struct span body, struct 
     buffer_free(&module);
 }
 
-unsigned value_payload_features(struct span payload) {
-    const bool is_stream = find_payload_type(payload, RDB_VERSION_8_8)->type == VALUE_STREAM;
-    return is_stream && stream_payload_is_extended(payload) ? FEATURES_AGING
-                                                            : value_payload_type_features(payload);
-}
-
-unsigned value_payload_type_features(struct span payload) {
-    uint8_t type = payload.length == 0 ? RDB_TYPES : (uint8_t)payload.bytes[0];
-    if (type == RDB_TYPE_STREAM_8_6 || type == RDB_TYPE_STREAM_8_8) {
-        return FEATURES_STREAMS_8_8;
-    }
-    return value_type_features(find_payload_type(payload, RDB_VERSION_8_8)->type);
-}
-
-unsigned value_dump_type_features(struct span dumped) {
-    if (dumped.length > DUMP_FOOTER_BYTES) {
-        const unsigned version = bytes_load_u16(dumped.bytes + dumped.length - DUMP_FOOTER_BYTES);
-        const struct rdb_type *type = find_vendor_type((uint8_t)dumped.bytes[0], version);
-        if (type != NULL) {
-            return value_type_features(type->type);
-        }
-    }
-    return value_payload_type_features(dumped);
+bool value_payload_needs_8_8(struct span payload) {
+    const uint8_t type = payload.length == 0 ? RDB_TYPES : (uint8_t)payload.bytes[0];
+    return type == RDB_TYPE_STREAM_8_6 || type == RDB_TYPE_STREAM_8_8;
 }
 
 uint16_t value_payload_version(struct span payload) {

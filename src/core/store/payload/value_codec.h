@@ -101,12 +101,8 @@ void rdb_type_describe(uint8_t type, unsigned version, struct span body, struct 
 #define RDB_MODULE_NUMBER_BYTES ((size_t)9)
 void rdb_module_name_append(struct span bytes, struct buffer *text);
 
-/* The level of core/store/features.h that a node needs for this payload's value. */
-unsigned value_payload_features(struct span payload);
-/* The level that the payload's RDB type needs, whatever the size of the value. */
-unsigned value_payload_type_features(struct span payload);
-/* The same for the argument of RESTORE, whose footer determines what the type byte means. */
-unsigned value_dump_type_features(struct span dumped);
+/* Whether the payload is a stream with producers or released entries, which needs Redis 8.8. */
+bool value_payload_needs_8_8(struct span payload);
 /* The version of the footer behind this payload: the oldest one that has its form, so that older
  * servers take it. */
 uint16_t value_payload_version(struct span payload);

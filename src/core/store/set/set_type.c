@@ -1,7 +1,6 @@
 #include "core/store/type.h"
 
 #include "base/structures/intset.h"
-#include "core/store/features.h"
 #include "core/store/image/debug_digest.h"
 #include "core/store/set/set_codec.h"
 #include "core/store/set/set_value.h"
@@ -61,7 +60,6 @@ const struct type set_type = {
     .is_pack = set_value_is_pack,
     .is_element = is_element,
     .has_names = true,
-    .features = FEATURES_COLLECTIONS,
     .image_kind = 9,
     .memory_bytes = set_value_memory_bytes,
     .free = set_value_free,

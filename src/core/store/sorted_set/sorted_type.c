@@ -4,7 +4,6 @@
 #include "base/numbers.h"
 #include "base/structures/listpack.h"
 #include "core/store/cloning.h"
-#include "core/store/features.h"
 #include "core/store/image/debug_digest.h"
 #include "core/store/sorted_set/sorted_codec.h"
 #include "core/store/sorted_set/sorted_value.h"
@@ -105,7 +104,6 @@ const struct type sorted_type = {
     .is_pack = sorted_value_is_pack,
     .is_element = is_element,
     .has_names = true,
-    .features = FEATURES_COLLECTIONS,
     .image_kind = 11,
     .memory_bytes = sorted_value_memory_bytes,
     .clone = clone_members,

@@ -17,7 +17,7 @@
 /* The limit for a stream's groups, its producers, and each group's consumers. */
 #define STREAM_NAMES_MAX ((uint32_t)1 << 30)
 
-/* The limits of versions before FEATURES_AGING. A stream that exceeds one is called extended. */
+/* The limits of versions before 0.4.0. A stream that exceeds one is called extended. */
 #define STREAM_LEGACY_GROUPS_MAX ((uint32_t)1 << 18)
 #define STREAM_LEGACY_CONSUMERS_MAX ((uint32_t)1 << 20)
 #define STREAM_LEGACY_PRODUCERS_MAX ((uint32_t)1 << 20)

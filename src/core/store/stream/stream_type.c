@@ -2,7 +2,6 @@
 
 #include "base/varint.h"
 #include "core/store/cloning.h"
-#include "core/store/features.h"
 #include "core/store/image/debug_digest.h"
 #include "core/store/stream/stream_codec.h"
 #include "core/store/stream/stream_value.h"
@@ -443,13 +442,6 @@ bool stream_type_is_of_8_8(struct span name) {
            name.bytes[0] <= STREAM_ELEMENT_MESSAGE;
 }
 
-unsigned stream_element_features(struct span name) {
-    if (name.length > 0 && name.bytes[0] == STREAM_ELEMENT_EXTENDED) {
-        return FEATURES_AGING;
-    }
-    return stream_type_is_of_8_8(name) ? FEATURES_STREAMS_8_8 : FEATURES_COLLECTIONS;
-}
-
 static void add_encoded_bytes(struct span name, struct span value, void *bytes) {
     *(size_t *)bytes += 2 * (name.length + value.length + RDB_STRING_MORE_BYTES_MAX);
 }
@@ -482,7 +474,6 @@ const struct type stream_type = {
     .fits_pack = fits_pack,
     .is_pack = is_pack,
     .is_element = is_element,
-    .features = FEATURES_COLLECTIONS,
     .image_kind = 13,
     .memory_bytes = stream_value_memory_bytes,
     .clone = clone_piece,

@@ -14,10 +14,10 @@
  *
  * The first number is a byte, all others are varints; an id is two of them. They come in this
  * order, group by group; 4 and 5 together by their ids, a producer's messages oldest first. 5 to 7
- * are of FEATURES_STREAMS_8_8. Permanent: images hold them.
+ * need Redis 8.8. Permanent: images hold them.
  *
- * Element 8 follows element 0, needs FEATURES_AGING, and changes nothing. Earlier versions reject
- * it. Without it they would silently drop the names beyond their limits.
+ * Element 8 follows element 0, and changes nothing. It is written because it enters the digest,
+ * which must equal that of 0.5.0.
  */
 #ifndef TARN_STORE_STREAM_TYPE_H
 #define TARN_STORE_STREAM_TYPE_H
@@ -41,7 +41,5 @@ extern const struct type stream_type;
 
 /* Whether the element of this name is one of those that stream_needs_8_8() is about. */
 bool stream_type_is_of_8_8(struct span name);
-/* Returns the feature level that the element of this name needs. */
-unsigned stream_element_features(struct span name);
 
 #endif

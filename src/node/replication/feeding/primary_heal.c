@@ -192,9 +192,7 @@ const char *primary_heal_begin(struct primary_heal *heal, const struct digest_ve
     if (!is_asked) {
         end(heal, false);
     }
-    return is_asked || is_clash
-               ? NULL
-               : "the replicas run an older version that cannot send values for repair";
+    return is_asked || is_clash ? NULL : "the replica that has the correct values is not connected";
 }
 
 void primary_heal_value(struct primary_heal *heal, const struct message_value *value) {

@@ -1,4 +1,5 @@
 /* REPLCONF: what a replica says before and, to a redis-server, on its link. */
+#include "base/compare.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/numbers.h"
@@ -162,6 +163,22 @@ static uint32_t choose_version(struct session *session) {
     return version;
 }
 
+/* Refuses a replica whose version is too old. Returns true if the reply has the error. */
+static bool refuse_outdated(struct session *session) {
+    if (words_of(session)->features >= FEATURES_OLDEST) {
+        return false;
+    }
+    char host[NETWORK_ADDRESS_BYTES];
+    uint16_t port = 0;
+    network_peer_host(session->connection->transport.fd, host, &port);
+    log_warning("Rejected replica %s:%u, which " OUTDATED_VERSION_TEXT ". " OUTDATED_VERSION_ADVICE
+                ".",
+                host, (unsigned)words_of(session)->port);
+    reply_error(session->reply,
+                "ERR This replica " OUTDATED_VERSION_TEXT ". " OUTDATED_VERSION_ADVICE);
+    return true;
+}
+
 /* REPLCONF tarn-link VERSIONS NONCE [FAILOVER HISTORY]: from the answer on this is a link. */
 static void begin_link(struct session *session) {
     struct server *server = session_server(session);
@@ -195,13 +212,16 @@ static void begin_link(struct session *session) {
         reply_error(session->reply, refusal);
         return;
     }
+    if (refuse_outdated(session)) {
+        return;
+    }
     char nonce[HANDSHAKE_NONCE_BYTES];
     handshake_nonce_draw(nonce);
     struct buffer answer = BUFFER_EMPTY;
     const struct handshake_answer words = {
         .version = version,
         .nonce = span_of_string(nonce),
-        .features = words_of(session)->features >= FEATURES_AGING ? FEATURES_KNOWN : 0,
+        .features = FEATURES_KNOWN,
     };
     handshake_write_answer(&answer, &words);
     buffer_append_byte(&answer, '\0');
@@ -271,7 +291,7 @@ static void capability(struct session *session, struct span word) {
     size_t length = sizeof(head) - 1;
     if (word.length > length && memcmp(word.bytes, head, length) == 0 &&
         number_parse_unsigned(span_of(word.bytes + length, word.length - length), &level)) {
-        words_of(session)->features = level < FEATURES_KNOWN ? (unsigned)level : FEATURES_KNOWN;
+        words_of(session)->features = (unsigned)SMALLER(level, UINT16_MAX);
     } else if (span_is(word, HANDSHAKE_MEMBER)) {
         words_of(session)->is_of_cluster = true;
     } else if (span_is(word, "tarn-stale")) {

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/store/features.h"
 #include "node/moves/moves.h"
 #include "node/replication/failover.h"
 #include "node/replication/feeding/anti_entropy.h"
@@ -335,14 +336,14 @@ static void features_tell(struct replica_links *links) {
     LIST_FOR_EACH(place, &links->links) {
         const struct link *link = LIST_ENTRY(place, struct link, socket.list);
         limit.known = link->features < limit.known ? link->features : limit.known;
-        if (link->features < FEATURES_AGING && length < sizeof(limit.behind)) {
+        if (link->features < FEATURES_KNOWN && length < sizeof(limit.behind)) {
             length +=
                 (size_t)snprintf(limit.behind + length, sizeof(limit.behind) - length, "%s%s:%u",
                                  length == 0 ? "" : ", ", link->socket.address, link->socket.port);
         }
     }
     limit.used = limit.known;
-    features_limit(&links->node->features, FEATURES_OF_REPLICAS, &limit);
+    features_limit_replicas(&links->node->features, &limit);
     parking_wake(links->node, HOLD_FEATURES);
 }
 
@@ -405,11 +406,8 @@ struct detachment *replica_links_offer(struct replicator *replicator,
     arrival->of.begin = link_begin;
     arrival->version = offer->version;
     arrival->seed = offer->seed;
-    arrival->features = connection->replica_words == NULL ? 0 : connection->replica_words->features;
-    /* Versions before 0.4.0 lack the capability, but may have authenticated as cluster nodes. */
-    arrival->is_of_cluster =
-        connection->replica_words != NULL && (connection->replica_words->is_of_cluster ||
-                                              connection->replica_words->own_nonce[0] != '\0');
+    arrival->features = connection->replica_words->features;
+    arrival->is_of_cluster = connection->replica_words->is_of_cluster;
     ASSERT(offer->takes_over.length < sizeof(arrival->takes_over));
     memcpy(arrival->takes_over, offer->takes_over.bytes, offer->takes_over.length);
     return &arrival->of.detachment;
@@ -666,9 +664,8 @@ static void grant_read_lease(struct link *link) {
     }
 }
 
-/* Whether the replica is a cluster member below the agreed feature level. Its WAL would become
- * unreadable to it: a write to database 1 looks like any other, but its version refuses that
- * database in a cluster. An external replica follows until it meets data that it cannot read. */
+/* Whether the replica is a cluster member below the agreed feature level. An external replica
+ * follows until it meets data that it cannot read. */
 static bool is_outdated_member(const struct link *link) {
     if (link->features >= atomic_load(&link->links->node->features.agreed)) {
         return false;
@@ -899,7 +896,10 @@ static struct link *link_of(const struct replica_links *links, const unsigned ch
 bool replica_links_fetch(struct replica_links *links, const unsigned char *node_id,
                          const struct message_fetch *fetch, uint64_t position) {
     const struct link *link = link_of(links, node_id);
-    return link != NULL && feed_fetch(link->feed, fetch, position);
+    if (link != NULL) {
+        feed_fetch(link->feed, fetch, position);
+    }
+    return link != NULL;
 }
 
 void replica_links_name(const struct replica_links *links, const unsigned char *node_id,

@@ -56,7 +56,7 @@ uint64_t replica_links_healed(const struct replica_links *links);
  * are_outvoted: as feed_heal() has it. */
 void replica_links_heal(struct replica_links *links, const unsigned char *node_id,
                         const struct slot_set *slots, bool are_outvoted);
-/* Asks that replica for values: feed_fetch(). False: it is not linked, or gives none. */
+/* Asks that replica for values: feed_fetch(). False: it is not linked. */
 bool replica_links_fetch(struct replica_links *links, const unsigned char *node_id,
                          const struct message_fetch *fetch, uint64_t position);
 /* Appends "host:port" of that replica. */

@@ -2,6 +2,7 @@
 
 #include "base/io/bound_addresses.h"
 #include "base/logger.h"
+#include "core/store/features.h"
 #include "node/replication/failover.h"
 #include "node/replication/following/redis_primary.h"
 #include "node/snapshot/replication.h"
@@ -176,6 +177,10 @@ static bool link_answered(struct primary_link *link, struct span text) {
         primary_link_fail(
             link, "the primary uses replication protocol version %u, but this node supports %s",
             answer.version, handshake_versions_format(versions, &handshake_own_versions));
+        return false;
+    }
+    if (answer.features < FEATURES_OLDEST) {
+        primary_link_fail(link, "the primary " OUTDATED_VERSION_TEXT ". " OUTDATED_VERSION_ADVICE);
         return false;
     }
     if (!redis_primary_leave(link->redis)) {

@@ -34,7 +34,6 @@ void replica_stream_begin(struct primary_link *link, const struct handshake_answ
         .target = replica_target,
         .slots = link->replica->slots,
         .version = answer->version,
-        .features = answer->features,
         .seed = handshake_seed(span_of_string(link->replica->nonce), answer->nonce),
         .now_ms = link->replicator->now_ms,
     };

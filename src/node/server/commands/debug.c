@@ -173,18 +173,6 @@ static void populate_command(struct session *session) {
     reply_ok(session->reply);
 }
 
-/* PROBE key value: as SET, by a kind of effect that version 0.1.0 does not know. */
-static void probe_command(struct session *session) {
-    struct place place;
-    struct call call = call_of(session);
-    struct effect effect = {
-        .kind = EFFECT_PROBE, .value = session->args[3], .expiry_ms = ENTRY_NO_EXPIRY};
-    call_place(&call, session->args[2], &place);
-    call_emit(&call, &place, &effect);
-    session->worker->executor.changes += call.changes;
-    reply_ok(session->reply);
-}
-
 /* Answers slot, name and value of each record of a transaction over shards, by ascending slot. */
 static void list_records(struct session *session) {
     const struct keyspace *keyspace = session->worker->node->keyspace;
@@ -222,14 +210,6 @@ static void record_command(struct session *session) {
         session->worker->executor.changes += call.changes;
         reply_ok(session->reply);
     }
-}
-
-/* The level of features that the subcommand needs. */
-static unsigned debug_features(const struct span *args, uint32_t args_count) {
-    if (args_count > 2 && span_is(args[1], "record")) {
-        return FEATURES_ONE_SERVER;
-    }
-    return span_is(args[1], "probe") ? FEATURES_PROBE : 0;
 }
 
 /* ---- tables ---- */
@@ -554,9 +534,6 @@ static const struct subcommand {
      "Pauses outgoing slot migrations at the given stage."},
     {"populate", 3, 5, populate_command, "count [prefix] [size]",
      "Creates keys named PREFIX:NUMBER with values of SIZE bytes. Existing keys are skipped."},
-    {"probe", 4, 4, probe_command, "key value",
-     "Sets a key using a log record that Tarn 0.1.0 does not support, to test upgrades. Fails "
-     "while any node or replica runs that version."},
     {"protocol", 3, 3, protocol_command,
      "<string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false>",
      "Returns a sample reply of the given RESP type."},
@@ -633,7 +610,6 @@ const struct command debug_commands[] = {
         .flags = COMMAND_ADMIN | COMMAND_NO_SCRIPT | COMMAND_LOADING | COMMAND_STALE |
                  COMMAND_PROTECTED | COMMAND_SYSTEM | COMMAND_ALL_WORKERS,
         .session = debug_command,
-        .find_features = debug_features,
         .group = "server",
         .since = "1.0.0",
         .complexity = "Depends on subcommand.",

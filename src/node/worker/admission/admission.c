@@ -453,12 +453,8 @@ static enum admission for_features(const struct applicant *applicant) {
                    ? ADMISSION_GRANTED
                    : ADMISSION_REFUSED;
     }
-    const struct command *command = applicant->request->command->command;
-    const bool has_level = command->features != 0 || command->find_features != NULL ||
-                           command->databases.first != 0 || (command->rules & RULE_RUNS_QUEUE) != 0;
     const enum admission admission =
-        has_level ? feature_admission_decide(worker, applicant->connection, applicant->request)
-                  : ADMISSION_GRANTED;
+        feature_admission_decide(worker, applicant->connection, applicant->request);
     return admission == ADMISSION_HELD ? held_for(worker, HOLD_FEATURES) : admission;
 }
 

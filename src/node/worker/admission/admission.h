@@ -92,7 +92,7 @@ static inline bool admission_lacks_level(const struct node *node,
                                          const struct request *request) {
     const struct command *row = request->command->command;
     const unsigned allowed = atomic_load_explicit(&node->features.allowed, memory_order_relaxed);
-    return (request->command->is_simple ? row->features
+    return (request->command->is_simple ? needs_fixed_level(row)
                                         : needs_level(row, request_args(connection, request),
                                                       request->args_count)) > allowed;
 }

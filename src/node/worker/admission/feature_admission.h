@@ -10,7 +10,7 @@
 #include "node/worker/admission/admission.h"
 
 /* Admits a request by its feature level and databases. The request is held while the cluster is
- * enabling a level that the request or its scripts need. */
+ * enabling that level. */
 enum admission feature_admission_decide(struct worker *worker, struct connection *connection,
                                         const struct request *request);
 
@@ -19,22 +19,17 @@ enum admission feature_admission_decide(struct worker *worker, struct connection
 bool feature_admission_refuse_databases(struct worker *worker, struct connection *connection,
                                         const struct queued_command *command);
 
-/* Whether a running script may call the command. The script cannot wait for a level that its
- * admission did not foresee. If the result is false, the reply says which nodes lack the level, or
- * that the cluster is enabling it. */
+/* Whether a running script may call the command. A script cannot wait for a level. If the result is
+ * false, the reply says which nodes lack the level, or that the cluster is enabling it. */
 bool feature_admission_has_level(struct worker *worker, struct connection *connection,
                                  const struct queued_command *command);
-
-/* Implements call_environment.request_level. The context is the node. */
-bool feature_admission_request_level(void *context, unsigned level, struct buffer *error);
 
 /* Applies both checks to a command of a script. Inline, because most commands need neither. */
 static inline bool feature_admission_for_script(struct worker *worker,
                                                 struct connection *connection,
                                                 const struct queued_command *command) {
     const struct command *row = command->command->command;
-    return LIKELY(row->features <= FEATURES_COLLECTIONS && row->find_features == NULL &&
-                  row->databases.first == 0) ||
+    return LIKELY(row->features == 0 && row->find_features == NULL && row->databases.first == 0) ||
            (!feature_admission_refuse_databases(worker, connection, command) &&
             feature_admission_has_level(worker, connection, command));
 }

@@ -1,7 +1,6 @@
 #include "node/worker/connection/link_candidate.h"
 
 #include "base/glob.h"
-#include "base/io/network.h"
 #include "base/memory.h"
 #include "node/dial/node_greeting.h"
 #include "node/worker/connection/connection_control.h"
@@ -23,7 +22,6 @@ struct link_candidate {
     uint32_t age_ms;  /* counted in timer calls, so that a stalled worker does not expire it */
     uint32_t idle_ms; /* the part of the age in which the node waited for input */
     bool has_greeted;
-    bool has_sent_auth; /* before a greeting */
     bool is_for_migrate;
     bool is_tool;     /* has sent RESERVED_MARK */
     bool is_reserved; /* counts in `reserved_clients` */
@@ -89,23 +87,6 @@ static bool is_greeting(struct span input) {
            glob_match(span_of_string("*\r\nREPLCONF\r\n*"), input);
 }
 
-/* Whether the peer is on the host of a cluster node, and nodes log in with a password. */
-static bool may_be_node_with_password(const struct connection *connection) {
-    const struct cluster *cluster = connection->home->node->cluster;
-    if (cluster == NULL || (*cluster->secret)[0] != '\0') {
-        return false;
-    }
-    char host[NETWORK_ADDRESS_BYTES];
-    uint16_t port = 0;
-    network_peer_host(connection->transport.fd, host, &port);
-    for (uint16_t i = 0; i < cluster->map->nodes_count; i++) {
-        if (i != cluster->myself && strcmp(cluster->map->nodes[i].facts.ip, host) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Gives an authenticated tool a reserved connection. Returns false if none is left. */
 static bool reserve(struct connection *connection) {
     struct link_candidate *candidate = connection->candidate;
@@ -127,9 +108,7 @@ static bool take_command(struct connection *connection, struct span name) {
         return candidate->is_reserved || login_is_missing(connection) || reserve(connection);
     }
     if (!candidate->has_greeted) {
-        const bool is_first_auth = span_is(name, "auth") && !candidate->has_sent_auth;
-        candidate->has_sent_auth = true;
-        return is_first_auth && may_be_node_with_password(connection);
+        return false;
     }
     if (connection->home->node->cluster != NULL &&
         (span_is(name, "select") || span_is(name, "restore-asking"))) {

@@ -10,8 +10,7 @@
  *
  * Invariants for all other candidates
  *  1. A candidate runs nothing until its input looks like a node's greeting. So an ordinary client
- *     gets the error in reply to its first command. The exception is one AUTH from the host of a
- *     cluster node, because version 0.2.0 begins its links that way if there is no cluster-secret.
+ *     gets the error in reply to its first command.
  *  2. A candidate runs only AUTH, PING and REPLCONF, and in a cluster SELECT and RESTORE-ASKING.
  *     The usual authentication applies.
  *  3. A candidate has a deadline, which is shorter while the budget is crowded. When the budget is

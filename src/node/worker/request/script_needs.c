@@ -118,7 +118,6 @@ static void add_command(struct needs_walk *walk, const struct queued_command *co
     if ((row->flags & COMMAND_READONLY) != 0) {
         return;
     }
-    needs->features = traits.features > needs->features ? traits.features : needs->features;
     if (walk->is_queue) {
         const unsigned declared = queued_command_flags(walk->worker, command);
         needs->flags |= (declared & COMMAND_MAY_REPLICATE) != 0 ? traits.flags : 0;

@@ -13,10 +13,9 @@ struct script_needs {
     /* No cross-shard transaction may be open on the shard. Either a script may use slots other than
      * those of its keys, or the request changes functions that such a transaction may call. */
     bool shard;
-    bool any_slot;     /* a script may use slots other than those of its keys */
-    bool only_reads;   /* the request is a single script that neither writes nor publishes */
-    bool stop;         /* the other fields are complete only in a stop, which loads the functions */
-    unsigned features; /* the highest feature level */
+    bool any_slot;   /* a script may use slots other than those of its keys */
+    bool only_reads; /* the request is a single script that neither writes nor publishes */
+    bool stop;       /* the other fields are complete only in a stop, which loads the functions */
     /* Only for a queue. A single script is checked at its first write. */
     bool adds_data; /* a script may write more than deletions */
     unsigned flags; /* COMMAND_WRITE and COMMAND_DENY_OOM, of scripts that declare no flags */

@@ -37,10 +37,6 @@ struct restoring *long_restore_resume(const struct worker *worker, struct connec
     return &list->restore->restoring;
 }
 
-unsigned long_restore_level(const struct long_restore *restore) {
-    return restore->restoring.awaited_level;
-}
-
 void long_restore_pause(struct worker *worker, struct long_restore *restore) {
     if (restore->hold.owner == NULL) {
         restore->hold.owner = restore;

@@ -30,9 +30,6 @@ static inline bool long_restore_has_begun(const struct connection *connection,
 struct restoring *long_restore_resume(const struct worker *worker, struct connection *connection,
                                       const struct request *request);
 
-/* Returns the feature level that the next run needs beyond that of the first run, or 0. */
-unsigned long_restore_level(const struct long_restore *restore);
-
 /* A run has left work for the next tick. The worker still has the key's store. */
 void long_restore_pause(struct worker *worker, struct long_restore *restore);
 

@@ -12,8 +12,7 @@
  *                    stored under all slots, so the digests of all slots will be due
  *   7     catalog    the serialized form of core/store/index_catalog.h
  *
- * The numbers are permanent. Kind 6 belongs to FEATURES_ONE_SERVER, kind 7 to FEATURES_SEARCH, and
- * the others to FEATURES_MOVES.
+ * The numbers are permanent.
  */
 #ifndef TARN_WORKER_MOVE_PAYLOAD_H
 #define TARN_WORKER_MOVE_PAYLOAD_H

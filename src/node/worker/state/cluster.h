@@ -28,6 +28,8 @@ struct cluster {
     bool shares_config; /* cluster-shared-config */
     /* Returns the flags of the option with this name or alias, or 0. Any thread. */
     unsigned (*option_flags)(struct span name);
+    /* Whether the bus has shown that the version of this node is too old. Any thread. */
+    bool (*is_outdated)(struct cluster *cluster, const unsigned char id[MAP_ID_BYTES]);
     struct database_set sharded; /* a copy of map->sharded, which saves requests an indirection */
     struct anchor anchor;
     struct slot_set plain;  /* slots that it serves to anybody while state.is_ok: see

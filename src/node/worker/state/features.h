@@ -1,9 +1,7 @@
-/* Features: whether commands may write what earlier versions of Tarn cannot read
- * (core/store/features.h): once the other nodes of the cluster know it, or, without a cluster, all
- * replicas do.
+/* Features: whether a command may write at a feature level (core/store/features.h). It may once the
+ * cluster has agreed on the level and all connected replicas know it.
  *
- *   admission --features_ask()--> limits <--features_limit()-- cluster's thread, replicator's
- *   thread
+ *   admission --features_ask()--> limits <-- the cluster's thread, the replicator's thread
  *
  * What has been allowed once stays so: an older replica that comes then cannot read the data, and
  * is refused itself (core/replication/feed.h).
@@ -19,15 +17,10 @@
 
 #include <stdatomic.h>
 
-/* Who has a say. */
-enum features_side { FEATURES_OF_CLUSTER, FEATURES_OF_REPLICAS, FEATURES_SIDES };
-
-#define FEATURES_NAMES_BYTES 512
-
 struct features_limit {
-    unsigned used;  /* levels up to this one may be written */
-    unsigned known; /* those up to this one, too, as soon as somebody needs them */
-    char behind[FEATURES_NAMES_BYTES]; /* addresses of nodes that know less than this version */
+    unsigned used;    /* levels up to this one may be written */
+    unsigned known;   /* those up to this one, too, as soon as somebody needs them */
+    char behind[512]; /* addresses of nodes that know less than this version */
 };
 
 struct features {
@@ -36,14 +29,15 @@ struct features {
     atomic_uint known;   /* the level that all nodes of the cluster have announced */
     atomic_uint wanted;  /* a command waits for this level */
     struct mutex mutex;
-    struct features_limit limits[FEATURES_SIDES];
+    struct features_limit cluster;
+    struct features_limit replicas;
 };
 
 void features_init(struct features *features);
 void features_free(struct features *features);
 
-void features_limit(struct features *features, enum features_side side,
-                    const struct features_limit *limit);
+void features_limit_cluster(struct features *features, const struct features_limit *limit);
+void features_limit_replicas(struct features *features, const struct features_limit *limit);
 
 enum features_answer {
     FEATURES_GRANTED,

@@ -3,7 +3,6 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/store/adaptive/rebase.h"
-#include "node/worker/admission/feature_admission.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/connection_output.h"
@@ -105,8 +104,6 @@ struct worker *worker_new(struct node *node, uint32_t index) {
         .keyspace = node->keyspace,
         .options = node->store_options,
         .random = &worker->random,
-        .request_level = feature_admission_request_level,
-        .level_context = node,
     };
     list_init(&worker->connections);
     each_queue(&worker->queues, list_init);

@@ -155,7 +155,6 @@ START_TEST(each_stored_form_keeps_its_hashing_and_is_refused_when_cut_short) {
                                            .value = span_of(bytes.bytes, length)};
             ck_assert_int_eq(replay(restore), length == bytes.length);
         }
-        ck_assert_uint_eq(value_payload_features(buffer_span(&bytes)), bloom_type.features);
         buffer_free(&bytes);
         expect("BF.MEXISTS k" ITEMS " b", "*5 :1 :1 :1 :1 :0 ");
         expect_payload("k", unhex(forms[i].written != NULL ? forms[i].written : forms[i].read));

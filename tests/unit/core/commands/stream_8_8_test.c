@@ -153,7 +153,7 @@ static void write_element(struct span name, struct span value, void *chunk) {
     image_write_element(chunk, name, value);
 }
 
-/* The level that an image of the stream s needs, and the version of its RDB file. */
+/* Checks the RDB version that an image of the stream s needs. */
 static void expect_image(const struct call_harness *harness, bool is_later) {
     const struct entry *entry = call_harness_entry(harness, "s");
     const struct image_key key = image_key_of(entry, NULL);
@@ -162,8 +162,6 @@ static void expect_image(const struct call_harness *harness, bool is_later) {
     image_write_elements(chunk, &key, false);
     value_each(entry, write_element, chunk);
     image_write_elements_end(chunk);
-    ck_assert_uint_eq(image_features(buffer_span(&chunk->bytes)),
-                      is_later ? FEATURES_STREAMS_8_8 : FEATURES_COLLECTIONS);
     ck_assert_uint_eq(chunk->rdb_version, is_later ? RDB_VERSION_8_8 : 0);
     image_chunk_free(chunk);
 }
@@ -180,17 +178,6 @@ START_TEST(an_image_needs_the_later_level_only_while_it_has_such_state) {
     call_harness_line(&harness, "XADD s IDMP p a * f v");
     expect_image(&harness, true);
     call_harness_close(&harness);
-}
-END_TEST
-
-START_TEST(only_idempotent_entries_need_the_later_level) {
-    struct span args[] = {SPAN_LITERAL("XADD"), SPAN_LITERAL("s"), SPAN_LITERAL("IDMPAUTO"),
-                          SPAN_LITERAL("p"),    SPAN_LITERAL("*"), SPAN_LITERAL("f"),
-                          SPAN_LITERAL("v")};
-    ck_assert_uint_eq(stream_commands[0].find_features(args, 7), FEATURES_STREAMS_8_8);
-    args[3] = args[2];
-    args[2] = args[4];
-    ck_assert_uint_eq(stream_commands[0].find_features(args, 7), FEATURES_COLLECTIONS);
 }
 END_TEST
 
@@ -275,7 +262,6 @@ int main(void) {
         idmpauto_has_the_digest_of_redis,
         a_cut_keeps_the_producers_of_its_moment,
         an_image_needs_the_later_level_only_while_it_has_such_state,
-        only_idempotent_entries_need_the_later_level,
     };
     return unit_run(unit_suite("stream_8_8", tests, UNIT_COUNT(tests)));
 }

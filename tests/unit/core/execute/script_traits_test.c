@@ -127,7 +127,6 @@ START_TEST(the_commands_determine_what_a_script_needs) {
     ck_assert(traits_of("redis.call('incr', 'c')").adds_data);
     ck_assert(!traits_of("redis.call(name, '')").leaves_database);
     ck_assert(traits_of("local name = 'SELECT'").leaves_database);
-    ck_assert_uint_eq(traits_of("f('JSON.SET')").features, FEATURES_DOCUMENTS);
 }
 END_TEST
 

@@ -68,13 +68,13 @@ START_TEST(memory_covers_primaries_and_derived_fields_follow_the_sums) {
 }
 END_TEST
 
-START_TEST(internal_steps_and_the_calls_of_an_earlier_version_are_omitted) {
+START_TEST(internal_steps_are_omitted) {
     struct fixture fixture = {.removed = 0};
     ck_assert_str_eq(MERGED(&fixture, "# Commandstats\n+cmdstat_get:calls=4\n" LEDGER,
                             "# "
                             "Commandstats\ncmdstat_get:calls=3,usec=6\ncmdstat_exec:calls=2\n+"
                             "cmdstat_get:calls=-3\n+cmdstat_exec:calls=-2\n" LEDGER,
-                            "# Commandstats\ncmdstat_get:calls=1\n"),
+                            "# Commandstats\n" LEDGER),
                      "# "
                      "Commandstats\r\ncmdstat_get:calls=4,usec=6,usec_per_call=1.50,rejected_calls="
                      "0,failed_calls=0\r\n");
@@ -265,7 +265,7 @@ int main(void) {
                             statistics_are_reused_only_after_a_burst_and_while_they_are_recent,
                             reuse_replaces_only_the_cluster_wide_sections,
                             memory_covers_primaries_and_derived_fields_follow_the_sums,
-                            internal_steps_and_the_calls_of_an_earlier_version_are_omitted,
+                            internal_steps_are_omitted,
                             the_estimate_for_twice_the_memory_follows_the_sums,
                             percentiles_come_from_the_merged_histogram,
                             counters_survive_a_slow_failed_restarted_and_removed_node,

@@ -330,18 +330,16 @@ START_TEST(frames_and_histories_begin_where_the_log_ends) {
 }
 END_TEST
 
-START_TEST(a_primary_of_an_earlier_version_gets_no_space_report) {
+START_TEST(a_space_report_is_sent_once) {
     struct buffer out = BUFFER_EMPTY;
     const struct message_space space = {.level = SPACE_SHORT};
-    for (uint32_t level = FEATURES_AGING; level <= FEATURES_REPAIRS; level++) {
-        struct follower *follower = follower_new(&(struct follower_plan){.features = level});
-        follower_announce_space(follower, &out, &space);
-        ck_assert_int_eq(out.length > 0, level == FEATURES_REPAIRS);
-        buffer_free(&out);
-        follower_announce_space(follower, &out, &space);
-        ck_assert_uint_eq(out.length, 0);
-        follower_free(follower);
-    }
+    struct follower *follower = follower_new(&(struct follower_plan){.version = MESSAGE_VERSION});
+    follower_announce_space(follower, &out, &space);
+    ck_assert_uint_gt(out.length, 0);
+    buffer_free(&out);
+    follower_announce_space(follower, &out, &space);
+    ck_assert_uint_eq(out.length, 0);
+    follower_free(follower);
 }
 END_TEST
 
@@ -355,7 +353,7 @@ int main(void) {
         what_comes_in_parts_is_no_longer_than_said,
         a_compressed_image_has_the_length_that_was_said,
         frames_and_histories_begin_where_the_log_ends,
-        a_primary_of_an_earlier_version_gets_no_space_report,
+        a_space_report_is_sent_once,
     };
     return unit_run(unit_suite("follower", tests, UNIT_COUNT(tests)));
 }

@@ -267,7 +267,6 @@ static inline void fixture_begin_with(struct fixture *fixture, int64_t now_ms, b
         .slots = fixture->slots,
         .node_id = {2},
         .version = versions[1],
-        .features = FEATURES_KNOWN,
         .seed = SEED,
         .now_ms = now_ms,
     });

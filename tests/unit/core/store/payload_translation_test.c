@@ -214,10 +214,6 @@ START_TEST(the_version_decides_what_a_type_byte_means) {
         ck_assert_int_eq(rdb_value_is_read(types[i].type, types[i].version, span_of("", 0)),
                          types[i].is_read);
     }
-    /* RESTORE waits for the feature level of the type that the footer's version gives the byte. */
-    ck_assert_uint_eq(value_dump_type_features((struct span)SPAN_LITERAL("\x1e\1"
-                                                                         "1\x09\0checksum")),
-                      value_type_features(VALUE_JSON));
 }
 END_TEST
 

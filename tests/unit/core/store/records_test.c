@@ -147,7 +147,6 @@ START_TEST(an_image_has_the_records_of_its_begin_and_replaces_those_of_its_slot)
     change(store, SLOT_OF_A, "d1", "later");
     change(store, SLOT_OF_A, "d2", "later");
     finish_cut(cut);
-    ck_assert_uint_eq(image_features(buffer_span(&image)), FEATURES_ONE_SERVER);
     ck_assert_int_eq(gather(store, buffer_span(&image)), IMAGE_END);
     ck_assert(!pins_any(store->pins) && has(store, SLOT_OF_A, "d1", "later"));
     store_take_incoming(store, SLOT_OF_A);
@@ -176,7 +175,12 @@ START_TEST(moves_and_digests_leave_records_out) {
     slot_set_fill(&batch);
     finish_cut(begin_cut(fixture.store, &image, &batch));
     ck_assert_uint_gt(image.length, 0);
-    ck_assert_uint_eq(image_features(buffer_span(&image)), 0);
+    struct image_reader reader;
+    struct image_record record;
+    image_reader_init(&reader, buffer_span(&image));
+    while (image_read(&reader, &record) == IMAGE_DONE) {
+    }
+    ck_assert(!reader.has_records);
     ck_assert_uint_eq(digest_slot(fixture.store, SLOT_OF_A, 1), digest);
     buffer_free(&image);
     close_store(&fixture);

@@ -222,7 +222,6 @@ const struct type roll_type = {
     .fits_pack = roll_fits_pack,
     .is_pack = roll_is_pack,
     .is_element = roll_is_element,
-    .features = FEATURES_ROLL,
     .memory_bytes = roll_memory_bytes,
     .free = roll_free,
     .relocate = roll_relocate,

@@ -202,31 +202,20 @@ START_TEST(type_is_encoded_in_pieces_within_the_bytes_foretold) {
 END_TEST
 
 /* So that no node is sent what its version does not know. */
-START_TEST(type_s_level_is_that_of_its_images_payloads_and_effects) {
+START_TEST(a_record_batch_has_the_level_of_its_effects) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
-    struct place place = make_roll(&fixture, "roll", 2);
-    const struct span payload = span_of(&(uint8_t){RDB_TYPE_ROLL}, 1);
-    struct image_chunk *chunk = image_chunk_new();
+    const struct place place = make_roll(&fixture, "roll", 2);
     struct buffer bytes = BUFFER_EMPTY;
-    image_write_slot(chunk, place.slot, 0);
-    image_chunk_join(chunk, &bytes);
-    ck_assert_uint_eq(image_features(buffer_span(&bytes)), 0);
-    image_write_entry(chunk, place_entry(&place), NULL);
-    buffer_clear(&bytes);
-    image_chunk_join(chunk, &bytes);
-    ck_assert_uint_eq(image_features(buffer_span(&bytes)), FEATURES_ROLL);
-    ck_assert_uint_eq(value_payload_features(payload), FEATURES_ROLL);
-    ck_assert_uint_eq(value_payload_features(span_of("", 0)), 0);
-    struct effect_record record = {
-        .effect = {.kind = EFFECT_VALUE_RESTORE, .value = payload, .expiry_ms = ENTRY_NO_EXPIRY},
-        .key = place.key,
-        .slot = place.slot};
-    buffer_clear(&bytes);
+    const struct effect_record record = {.effect = {.kind = effect_kind_loading(VALUE_ROLL),
+                                                    .field = place.key,
+                                                    .value = place.key,
+                                                    .expiry_ms = ENTRY_NO_EXPIRY},
+                                         .key = place.key,
+                                         .slot = place.slot};
     effect_write(&bytes, &record);
     ck_assert_uint_eq(effect_features(buffer_span(&bytes)), FEATURES_ROLL);
     buffer_free(&bytes);
-    image_chunk_free(chunk);
     store_fixture_close(&fixture);
 }
 END_TEST
@@ -322,12 +311,8 @@ START_TEST(every_type_has_a_whole_row_and_an_effect_that_loads_it) {
         const struct effect_kind_row *loading =
             effect_kind_find(effect_kind_loading((enum value_type)number));
         ck_assert((loading->types >> number & 1) != 0);
-        ck_assert_uint_ge(loading->features, type->features);
-        ck_assert_uint_le(type->features, FEATURES_KNOWN);
+        ck_assert_uint_le(loading->features, FEATURES_KNOWN);
         ck_assert_int_eq(type->image_kind == IMAGE_ESCAPE, number > VALUE_EXPIRING_HASH);
-        /* Versions without the escape know the levels up to FEATURES_LINKS. */
-        ck_assert(type->image_kind != IMAGE_ESCAPE || type->features > FEATURES_LINKS ||
-                  type == &roll_type);
     }
 }
 END_TEST
@@ -340,7 +325,7 @@ int main(void) {
         type_is_freed_by_and_by,
         type_goes_to_a_key_of_another_slot_without_being_written,
         type_is_encoded_in_pieces_within_the_bytes_foretold,
-        type_s_level_is_that_of_its_images_payloads_and_effects,
+        a_record_batch_has_the_level_of_its_effects,
         escaped_type_is_no_other_type_in_either_form,
         escaped_records_have_these_bytes,
         only_escapes_that_this_version_writes_are_read,

@@ -140,7 +140,6 @@ static void begin_recording(struct scene *scene) {
 static struct scene scene_new(uint32_t workers_count, const struct model *model) {
     struct scene scene = {.workers = workers_new(workers_count), .records = BUFFER_EMPTY};
     scene.workers->node.key_holds = key_holds_new();
-    atomic_store(&scene.workers->node.features.allowed, FEATURES_KNOWN);
     for (uint32_t i = 0; i < workers_count; i++) {
         recording_configure(workers_at(scene.workers, i));
     }

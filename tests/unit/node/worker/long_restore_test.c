@@ -92,7 +92,6 @@ static const struct model {
 static struct scene scene_new(uint32_t workers_count, const struct model *model) {
     struct scene scene = {.workers = workers_new(workers_count), .dumped = BUFFER_EMPTY};
     scene.workers->node.key_holds = key_holds_new();
-    atomic_store(&scene.workers->node.features.allowed, FEATURES_KNOWN);
     scene.sender = peer_new(scene.workers, 0);
     scene.other = peer_new(scene.workers, workers_count - 1);
     struct buffer commands = BUFFER_EMPTY;
@@ -260,43 +259,6 @@ START_TEST(a_transaction_restores_at_once) {
 }
 END_TEST
 
-/* Sets the level that the cluster has enabled, and the one that all its nodes know. */
-static void set_levels(const struct scene *scene, unsigned used, unsigned known) {
-    features_limit(&scene->workers->node.features, FEATURES_OF_CLUSTER,
-                   &(struct features_limit){.used = used, .known = known, .behind = "old"});
-    parking_wake(&scene->workers->node, HOLD_FEATURES);
-}
-
-START_TEST(an_extended_stream_waits_for_its_level_after_it_is_decoded) {
-    struct scene scene = scene_new(1, &models[UNIT_COUNT(models) - 1]);
-    struct features *features = &scene.workers->node.features;
-    store_charge(store_of(&scene, "model"), slot_of_key(span_of_string("model")));
-    for (uint32_t i = 0; i < STREAM_LEGACY_GROUPS_MAX; i++) {
-        const uint32_t name = __builtin_bswap32(i);
-        stream_add_group(store_of(&scene, "model"), stream_of(entry_of(&scene, "model")),
-                         span_of((const char *)&name, sizeof(name)));
-    }
-    buffer_clear(&scene.dumped);
-    value_encode(entry_of(&scene, "model"), false, &scene.dumped);
-    dump_footer_append(&scene.dumped, value_payload_version(buffer_span(&scene.dumped)));
-    features_init(features);
-    set_levels(&scene, FEATURES_SITES, FEATURES_AGING);
-    begin_restore(&scene, false);
-    ck_assert_uint_eq(atomic_load(&features->wanted), 0);
-    for (int i = 0; atomic_load(&features->wanted) != FEATURES_AGING; i++) {
-        ck_assert_int_lt(i, TICKS_MAX);
-        tick(&scene);
-    }
-    ask(&scene, "EXISTS key\r\n", ":0\r\n");
-    workers_expect_parked(scene.workers, 0, HOLD_FEATURES);
-    set_levels(&scene, FEATURES_AGING, FEATURES_AGING);
-    await(&scene, &scene.sender, "+OK\r\n");
-    expect_copy(&scene);
-    features_free(features);
-    scene_free(&scene);
-}
-END_TEST
-
 int main(void) {
     const int types = (int)UNIT_COUNT(models);
     Suite *suite = suite_create("long_restore");
@@ -309,7 +271,6 @@ int main(void) {
     tcase_add_loop_test(cases, a_payload_that_is_damaged_at_its_end_leaves_nothing, 0, types);
     tcase_add_loop_test(cases, a_connection_that_is_closed_in_the_middle_leaves_nothing, 0, types);
     tcase_add_test(cases, a_transaction_restores_at_once);
-    tcase_add_test(cases, an_extended_stream_waits_for_its_level_after_it_is_decoded);
     suite_add_tcase(suite, cases);
     return unit_run(suite);
 }

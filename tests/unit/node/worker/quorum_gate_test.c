@@ -148,7 +148,6 @@ START_TEST(a_half_close_abandons_a_blocking_command_but_not_earlier_replies) {
         struct logged logged;
         logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
         struct worker *worker = logged.workers->node.workers[0];
-        worker->node->features.allowed = FEATURES_KNOWN;
         struct peer peer = has_quorum ? peer_of_two(&logged) : peer_new(logged.workers, 0);
         struct peer other = peer_new(logged.workers, 0);
         peer_say(&peer, "SET a 1\r\nBLPOP list 0\r\nSET b 1\r\n");

@@ -69,6 +69,7 @@ static inline void workers_begin(struct node *node, struct worker_options *optio
     users_init(&node_state_writable(node)->users);
     denial_log_init(&node->denials);
     stop_init(&node->stop);
+    features_init(&node->features);
     quorum_init(&node->quorum, progress_of_quorum, node);
     slow_log_init(&node->slow_log);
     for (uint32_t i = 0; i < count; i++) {
@@ -89,6 +90,7 @@ static inline void workers_end(struct node *node, struct worker_options *options
     for (uint32_t i = 0; i < node->worker_count; i++) {
         worker_free(node->workers[i]);
     }
+    features_free(&node->features);
     slow_log_free(&node->slow_log);
     denial_log_free(&node->denials);
     users_free(&node_state_writable(node)->users);

@@ -46,7 +46,7 @@ static enum end other(enum end end) {
 
 /* ---- hello and proof ---- */
 
-/* Encodes the hello. Earlier versions take the process for a part of the nonce. */
+/* Encodes the hello. */
 static void hello_write(const struct bus_link_plan *plan, char hello[BUS_HELLO_BYTES]) {
     struct buffer bytes = BUFFER_EMPTY;
     buffer_append(&bytes, magic, sizeof(magic));

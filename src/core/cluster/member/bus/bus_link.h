@@ -60,14 +60,14 @@ enum bus_kind {
     BUS_MEMBER = 2,             /* a message of member_bus.h */
     BUS_PUBLICATION = 3,        /* a message for subscribers, or a piece of one: the server's */
     BUS_PAGE = 4,               /* a message of node/server/page/page_message.h */
-    BUS_FORWARDING = 5,         /* a message of reachability.h; earlier versions skip it */
-    BUS_PUBLICATION_NUMBER = 6, /* bus_order.h; earlier versions skip it */
-    BUS_PUBLICATIONS = 7,       /* a batch of bus_publication.h; needs FEATURES_SHARDING */
+    BUS_FORWARDING = 5,         /* a message of reachability.h */
+    BUS_PUBLICATION_NUMBER = 6, /* bus_order.h */
+    BUS_PUBLICATIONS = 7,       /* a batch of bus_publication.h */
     BUS_DUPLICATE = 8, /* flags 1 of duplicate.h, member_briefing.h; the receiver disconnects */
     BUS_ADDRESS = 9,   /* the two texts of an address_correction; earlier versions skip it */
 };
 
-/* The body of a ping that asks the peer for a test connection. Earlier versions ignore it. */
+/* The body of a ping that asks the peer for a test connection. */
 #define BUS_PING_TRIAL "trial"
 /* Likewise: a third node rejects the sender's test connections, or none does any more. */
 #define BUS_PING_REJECTED "rejected"

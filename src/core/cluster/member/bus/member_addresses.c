@@ -1,6 +1,5 @@
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
-#include "core/store/features.h"
 
 /* Finds nodes whose addresses have changed.
  *
@@ -69,13 +68,13 @@ void member_addresses_beat(struct member *member) {
         locate_nodes(member);
     }
     if (member->now_ms - member->lost_ms < member->timing.failed_ms ||
-        member->beats % ASK_BEATS != 0 || member->plan.features < FEATURES_MOVES) {
+        member->beats % ASK_BEATS != 0) {
         return;
     }
     for (size_t i = 1; i <= member->node_count; i++) {
         size_t place = (member->search->addresses_asked + i) % member->node_count;
         const struct member_node *node = &member->nodes[place];
-        if (is_of_group(member, node) && node->features.known >= FEATURES_MOVES) {
+        if (is_of_group(member, node)) {
             member->search->addresses_asked = place;
             member_send(member, &node->id, &(struct member_message){.kind = MEMBER_WHERE});
             return;

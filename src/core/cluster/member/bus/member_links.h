@@ -51,7 +51,7 @@ void member_send(struct member *member, const struct raft_id *target,
 /* Sends over the link to the node, if there is one. */
 void member_send_direct(struct member *member, const struct raft_id *target,
                         struct member_message *message);
-/* Whether the node is a member that runs a version below the group's level. */
+/* Whether the node is connected and below the oldest level, or a member below the group's. */
 bool member_is_outdated(const struct member *member, const struct member_node *node);
 /* Whether a message from or to the node must be dropped, because of its version or its history. */
 bool member_is_excluded(const struct member *member, const struct member_node *node,

@@ -1,7 +1,6 @@
 #include "base/hash/hash.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
-#include "core/store/features.h"
 
 /* Routes: two nodes whose link is broken exchange their messages through other nodes, the relays.
  * So the consensus, the leases and the failure detector see no partial partition.
@@ -16,7 +15,7 @@
  *  2. A message carries its whole path. A relay keeps no state, and no message runs in a circle.
  *  3. A relay passes on only what the node before it in the path has sent over an authenticated
  *     link. Both nodes must be of this group, and a relay is trusted as any node of the group is.
- *  4. A node of an earlier version is sent none of these messages.
+ *  4. An outdated node is sent none of these messages.
  *  5. Nothing is sent while all links work.
  *  6. A path crosses between two sites at most once, so no lease depends on the standby site.
  *  7. Searches have a budget of messages for each heartbeat, however many nodes are missing.
@@ -50,8 +49,7 @@
 
 static bool can_relay(const struct member *member, const struct member_node *node) {
     return node != NULL && node->is_linked && node->is_greeted &&
-           node->features.known >= FEATURES_LINKS &&
-           raft_id_equal(&node->group, &member->file.group);
+           !member_is_outdated(member, node) && raft_id_equal(&node->group, &member->file.group);
 }
 
 static bool path_has(const struct member_path *path, const struct raft_id *id) {
@@ -352,8 +350,7 @@ static bool look_at(struct member *member, uint16_t place, struct survey *survey
     bool is_wanted =
         is_urgent || !has_failed ||
         (route->sought_ms != 0 && member->now_ms - route->sought_ms < member->timing.failed_ms);
-    bool is_too_old = node->is_linked && node->is_greeted && node->features.known < FEATURES_LINKS;
-    if (node == member_self(member) || !is_wanted || is_too_old) {
+    if (node == member_self(member) || member_is_outdated(member, node) || !is_wanted) {
         member_route_end(member, node);
         return false;
     }
@@ -396,7 +393,7 @@ void member_routes_beat(struct member *member) {
     struct member_routes *routes = member->routes;
     budget_refill(member, &routes->own_budget);
     budget_refill(member, &routes->relay_budget);
-    if (map == NULL || member->plan.features < FEATURES_LINKS) {
+    if (map == NULL) {
         return;
     }
     struct survey survey = survey_of(member);

@@ -1,10 +1,13 @@
 #include "core/cluster/member/bus/bus_link.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
+#include "core/store/features.h"
 
 bool member_is_outdated(const struct member *member, const struct member_node *node) {
-    return node->features.known < member->state.features && node->has_current_features &&
-           node->is_linked && raft_id_equal(&node->group, &member->file.group);
+    const uint16_t known = node->features.known;
+    return node->has_current_features && node->is_linked &&
+           (known < FEATURES_OLDEST ||
+            (known < member->state.features && raft_id_equal(&node->group, &member->file.group)));
 }
 
 /* A hello announces an upgrade, and STRANGER tells the node that it has been removed. */

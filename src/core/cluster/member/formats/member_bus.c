@@ -29,38 +29,30 @@ void member_watermark_write(const struct member_watermark *watermark, struct buf
     fields_put_u64(out, watermark->serial);
 }
 
-/* Appends a hello with the optional fields that the sender has. */
+/* Appends a hello. */
 static void put_hello(struct buffer *out, const struct member_hello *hello) {
     fields_put_u16(out, hello->nodes);
     fields_put_u64(out, hello->merge);
     fields_put_text(out, hello->seen_ip);
     map_facts_write(&hello->facts, out);
-    if (hello->features.known != 0) {
-        fields_put_u16(out, hello->features.known);
-        fields_put_u16(out, hello->features.known_by_group);
-        fields_put_u16(out, hello->features.used);
-    }
-    if (hello->features.known >= FEATURES_ONE_SERVER) {
-        fields_put_u32(out, hello->databases.own);
-        fields_put_u32(out, hello->databases.least);
-        fields_put_u32(out, hello->databases.needed);
-    }
-    if (hello->generation.cluster != 0 || hello->features.known >= FEATURES_AGING) {
-        map_generation_write(&hello->generation, out);
-    }
-    if (hello->features.known >= FEATURES_AGING) {
-        timeline_write(&hello->timeline, out);
-        fields_put_u8(out, hello->is_provisional);
-        fields_put_u16(out, hello->barrier);
-        fields_put_u32(out, hello->memory_mib);
-        fields_put_u32(out, hello->capacity.data_mib);
-        fields_put_u32(out, hello->capacity.free_disk_mib);
-        fields_put_u8(out, hello->capacity.lacks_shard);
-        fields_put_u8(out, hello->is_move_due);
-        member_watermark_write(&hello->watermark, out);
-        fields_put_u16(out, hello->timeouts.current_ms);
-        fields_put_u16(out, hello->timeouts.lowest_ms);
-    }
+    fields_put_u16(out, hello->features.known);
+    fields_put_u16(out, hello->features.known_by_group);
+    fields_put_u16(out, hello->features.used);
+    fields_put_u32(out, hello->databases.own);
+    fields_put_u32(out, hello->databases.least);
+    fields_put_u32(out, hello->databases.needed);
+    map_generation_write(&hello->generation, out);
+    timeline_write(&hello->timeline, out);
+    fields_put_u8(out, hello->is_provisional);
+    fields_put_u16(out, hello->barrier);
+    fields_put_u32(out, hello->memory_mib);
+    fields_put_u32(out, hello->capacity.data_mib);
+    fields_put_u32(out, hello->capacity.free_disk_mib);
+    fields_put_u8(out, hello->capacity.lacks_shard);
+    fields_put_u8(out, hello->is_move_due);
+    member_watermark_write(&hello->watermark, out);
+    fields_put_u16(out, hello->timeouts.current_ms);
+    fields_put_u16(out, hello->timeouts.lowest_ms);
 }
 
 /* Whether the pulse has fields that version 1 of the format lacks. */
@@ -233,7 +225,7 @@ static void put_content(struct buffer *out, const struct member_message *message
 
 /* Whether the message has fields that version 1 of the format lacks. */
 static bool is_extended(const struct member_message *message) {
-    return (message->kind == MEMBER_HELLO && message->hello.features.known != 0) ||
+    return message->kind == MEMBER_HELLO ||
            (message->kind == MEMBER_PULSE && is_pulse_extended(&message->pulse)) ||
            (message->kind == MEMBER_CENSUS && message->census_watermarks.length > 0);
 }
@@ -268,7 +260,7 @@ struct member_watermark member_watermark_take(struct fields *fields) {
     return watermark;
 }
 
-/* Reads a hello. Fields that the sender lacks stay zero. */
+/* Reads a hello. For a version that is too old, the fields after the levels stay zero. */
 static void take_hello(struct fields *fields, unsigned version, struct member_hello *hello) {
     hello->nodes = fields_take_u16(fields);
     hello->merge = fields_take_u64(fields);
@@ -279,31 +271,24 @@ static void take_hello(struct fields *fields, unsigned version, struct member_he
         hello->features.known_by_group = fields_take_u16(fields);
         hello->features.used = fields_take_u16(fields);
     }
-    if (hello->features.known >= FEATURES_ONE_SERVER && fields->rest.length > 0) {
-        hello->databases.own = fields_take_u32(fields);
-        hello->databases.least = fields_take_u32(fields);
-        hello->databases.needed = fields_take_u32(fields);
+    if (hello->features.known < FEATURES_OLDEST) {
+        return;
     }
-    if (hello->features.known >= FEATURES_SITES) {
-        (void)map_generation_read(&fields->rest, &hello->generation);
-    }
-    if (hello->features.known >= FEATURES_AGING && fields->rest.length > 0) {
-        timeline_take(fields, &hello->timeline);
-        hello->is_provisional = fields_take_u8(fields) != 0;
-    }
-    if (hello->features.known >= FEATURES_AGING && fields->rest.length > 0) {
-        hello->barrier = fields_take_u16(fields);
-        hello->memory_mib = fields_take_u32(fields);
-        hello->capacity.data_mib = fields_take_u32(fields);
-        hello->capacity.free_disk_mib = fields_take_u32(fields);
-        hello->capacity.lacks_shard = fields_take_u8(fields) != 0;
-        hello->is_move_due = fields_take_u8(fields) != 0;
-        hello->watermark = member_watermark_take(fields);
-    }
-    if (hello->features.known >= FEATURES_AGING && fields->rest.length > 0) {
-        hello->timeouts.current_ms = fields_take_u16(fields);
-        hello->timeouts.lowest_ms = fields_take_u16(fields);
-    }
+    hello->databases.own = fields_take_u32(fields);
+    hello->databases.least = fields_take_u32(fields);
+    hello->databases.needed = fields_take_u32(fields);
+    fields->is_bad = fields->is_bad || !map_generation_read(&fields->rest, &hello->generation);
+    timeline_take(fields, &hello->timeline);
+    hello->is_provisional = fields_take_u8(fields) != 0;
+    hello->barrier = fields_take_u16(fields);
+    hello->memory_mib = fields_take_u32(fields);
+    hello->capacity.data_mib = fields_take_u32(fields);
+    hello->capacity.free_disk_mib = fields_take_u32(fields);
+    hello->capacity.lacks_shard = fields_take_u8(fields) != 0;
+    hello->is_move_due = fields_take_u8(fields) != 0;
+    hello->watermark = member_watermark_take(fields);
+    hello->timeouts.current_ms = fields_take_u16(fields);
+    hello->timeouts.lowest_ms = fields_take_u16(fields);
 }
 
 static void take_capacity(struct fields *fields, struct member_pulse *pulse) {

@@ -12,10 +12,8 @@
  *   1     hello          nodes of the group 2, merge that the group stands still for 8, ip at which
  *                        the sender sees the receiver (length 1 before it), facts (map.h); from
  *                        version 2 on levels of core/store/features.h: what the sender knows 2,
- *                        what all nodes of its group know 2, what the group writes 2; from a
- *                        sender that knows FEATURES_ONE_SERVER, struct member_databases: 4, 4, 4;
- *                        from a cluster that has had two sites, map_generation_write(). A sender
- *                        that knows FEATURES_AGING always has that, and then timeline_write() and
+ *                        what all nodes of its group know 2, what the group writes 2; struct
+ *                        member_databases: 4, 4, 4; map_generation_write(), timeline_write(),
  *                        whether its cluster is provisional 1, its migration barrier 2, its
  *                        maxmemory in MiB 4, struct member_capacity: 4, 4, 1, is_move_due 1,
  *                        the receiver's struct member_watermark: 6 times 8, and struct
@@ -53,27 +51,20 @@
  *         answer
  *   27    profile        of the sender, for the leader (length 4 before it): profile.h
  *   28    peer query     struct member_peering: condition 1, list hash 8, listing (map_listing.h),
- *                        receiver's name 8, cluster 20, site 32, is remote 1, rejects site 1.
- *                        Only for nodes that know FEATURES_PEERS
+ *                        receiver's name 8, cluster 20, site 32, is remote 1, rejects site 1
  *   29    peer status    the same, in answer to a query
  *   30    overrides      length 4, bytes of member_overrides.h
- *   31    scripts        length 4, bytes of unsafe_scripts.h. Needs FEATURES_SHARDING
- *   32    site           length 4, bytes of sites/member_sites.h. Needs FEATURES_SITES
- *   33    deletions      length 4, bytes of member_deletions.h. Only for nodes that know
- *                        FEATURES_AGING
- *   34    port probe     struct member_port_probe: number 8, node 20, state 1. Likewise
- *   35    recovery       length 4, bytes of member_recovery.h. Likewise; some of them skip it
- *
- * Kinds from 22 on go only to nodes that know FEATURES_LINKS. Nodes before FEATURES_ONE_SERVER skip
- * those from 25 on. Kind 27 goes only to nodes that know FEATURES_DOCUMENTS. Only those nodes read
- * the flags of a census that tell whether a node's users or options differ.
+ *   31    scripts        length 4, bytes of unsafe_scripts.h
+ *   32    site           length 4, bytes of sites/member_sites.h
+ *   33    deletions      length 4, bytes of member_deletions.h
+ *   34    port probe     struct member_port_probe: number 8, node 20, state 1
+ *   35    recovery       length 4, bytes of member_recovery.h
  *
  * The flags of a pulse, and of a place in a census, tell whether the node's disk is full, nearly
- * full or fails, and those of a pulse which nodes are about to stop. Version 0.1.0 has no such
- * flags: it does not send them, nor look at these bits.
+ * full or fails, and those of a pulse which nodes are about to stop.
  *
  * A reader takes both versions, of which the second may have more bytes behind these, and skips
- * kinds that it does not know. So did 0.1.0: more can be added to a message by version 2 alone.
+ * kinds that it does not know. So more can be added to a message by version 2 alone.
  * Everything is checked; what no honest peer sends is no message.
  */
 #ifndef TARN_MEMBER_MEMBER_BUS_H
@@ -135,7 +126,7 @@ struct member_watermark {
 /* How a node's WAL falls short of its watermark. Permanent. */
 enum member_rollback { ROLLBACK_NONE, ROLLBACK_SHORTER, ROLLBACK_OTHER_HISTORY };
 
-/* The values of cluster-node-timeout by which a node judges others. 0: an earlier version. */
+/* The values of cluster-node-timeout by which a node judges others. */
 struct member_timeouts {
     uint16_t current_ms;
     uint16_t lowest_ms; /* since startup, because Raft keeps the timeout that it was opened with */
@@ -146,12 +137,12 @@ struct member_hello {
     uint64_t merge;
     char seen_ip[MAP_IP_BYTES];
     struct map_facts facts;
-    struct member_features features; /* 0: it is of version 0.1.0 */
+    struct member_features features;
     struct member_databases databases;
     struct map_generation generation;
     struct timeline timeline;
     bool is_provisional; /* peers/peers_provisional.c */
-    uint16_t barrier;    /* member_placement_barrier(); 0 from an earlier version */
+    uint16_t barrier;    /* member_placement_barrier() */
     uint32_t memory_mib;
     struct member_capacity capacity;
     bool is_move_due;                  /* this primary's shard is about to give or get a replica */
@@ -174,7 +165,7 @@ enum member_pulse_flag {
     MEMBER_PULSE_KNOWN = 2048, /* the sender leads, and all nodes have the receiver in their maps */
     MEMBER_PULSE_YIELDS = 4096, /* it waits as a primary, and is no candidate: member_yield.c */
     MEMBER_PULSE_BUSY = 8192,   /* one of its workers is held up by a long command or the disk */
-    /* Its disk blocks requests. Earlier versions ignore this, and see only DISK_FAILS. */
+    /* Its disk blocks requests. */
     MEMBER_PULSE_DISK_HANGS = 16384,
     MEMBER_PULSE_MET_OTHER_SITE = 32768, /* see struct member_sites */
     MEMBER_PULSE_FLAGS = 65535,
@@ -194,8 +185,8 @@ struct member_pulse {
     uint64_t granted_ms;    /* it is granted, for the ask that was sent then; 0: none is */
     struct member_watermark watermark;
     enum member_rollback rollback;
-    struct capacity capacity; /* all zeros from an earlier version */
-    bool syncs_always;        /* it has a WAL with appendfsync always; sent with the capacity */
+    struct capacity capacity;
+    bool syncs_always; /* it has a WAL with appendfsync always; sent with the capacity */
 };
 
 enum member_verdict { MEMBER_ADOPTED, MEMBER_ADOPT_REFUSED, MEMBER_VERDICTS };
@@ -246,7 +237,7 @@ enum peer_condition {
     PEER_REMOVED,
     PEER_JOINING, /* it has no leader, and has not seen its cluster's slots */
     PEER_LEADERLESS,
-    PEER_OUTDATED, /* not all members know FEATURES_PEERS */
+    PEER_OUTDATED, /* sent by 0.5.0 while it has not heard all members */
     PEER_MEMBER,   /* it can admit nodes */
 };
 

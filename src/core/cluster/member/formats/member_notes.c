@@ -1,4 +1,5 @@
 #include "core/cluster/member/formats/member_notes.h"
+#include "base/compare.h"
 #include "base/hash/hash.h"
 #include "core/store/features.h"
 
@@ -77,17 +78,15 @@ void notes_mark_fork(struct buffer *state, const struct member_state *parent,
     if (latest->version > first.overrides.version) {
         overrides_free(&first.overrides);
         first.overrides = overrides_copy(latest);
-        first.features = first.features > FEATURES_OVERRIDES ? first.features : FEATURES_OVERRIDES;
     }
-    if (first.features >= FEATURES_OVERRIDES) {
-        const struct note fork = {.major = bytes_load_u64(parent->map->group),
-                                  .minor = first.overrides.version};
-        const struct member_entry entry = note_entry(&first, NOTE_FORK, fork);
-        member_state_put_ticket(&first, &entry);
-        inherit_ancestors(&first, parent);
-        buffer_clear(state);
-        member_state_write(&first, state);
-    }
+    first.features = LARGER(first.features, FEATURES_OLDEST);
+    const struct note fork = {.major = bytes_load_u64(parent->map->group),
+                              .minor = first.overrides.version};
+    const struct member_entry entry = note_entry(&first, NOTE_FORK, fork);
+    member_state_put_ticket(&first, &entry);
+    inherit_ancestors(&first, parent);
+    buffer_clear(state);
+    member_state_write(&first, state);
     member_state_free(&first);
 }
 

@@ -466,11 +466,10 @@ void member_state_write(const struct member_state *state, struct buffer *out) {
     if (state->features >= FEATURES_MOVES) {
         moves_write(state->map, out);
     }
-    for (uint16_t i = 0; state->features >= FEATURES_ONE_SERVER && i < state->map->nodes_count;
-         i++) {
-        map_ports_write(&state->map->nodes[i].ports, out);
-    }
     if (state->features >= FEATURES_ONE_SERVER) {
+        for (uint16_t i = 0; i < state->map->nodes_count; i++) {
+            map_ports_write(&state->map->nodes[i].ports, out);
+        }
         map_databases_write(state->map, out);
     }
     if (state->features >= FEATURES_OVERRIDES) {

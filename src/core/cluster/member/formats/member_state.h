@@ -27,12 +27,10 @@
  * Bytes of a state, for a snapshot: format 4 (MEMBER_STATE_FORMAT), map (length 4 before it), merge
  * (is there one 1, number 8, group 20, contact 20, ip, bus port 2), tickets (count 2; each: node
  * 20, session 8, number 8, error), absorbed groups (count 2; each: group 20, number 8); in
- * MEMBER_STATE_FORMAT_FEATURES the level 2 of what the group writes, else that is 0; from
- * FEATURES_MOVES on the moves (moves_codec.h); from FEATURES_ONE_SERVER on the ports of each node,
- * in the order of the map (map_ports_write()), and the databases (map_databases_write()); from
- * FEATURES_OVERRIDES on the overrides; from FEATURES_PEERS on the listings (map_listing.h); from
- * FEATURES_SITES on the sites (map_sites.h). So a
- * group has no bytes that one of its nodes cannot read.
+ * MEMBER_STATE_FORMAT_FEATURES the level 2 of what the group writes, else that is 0. Then,
+ * each from its level on (core/store/features.h): the moves (moves_codec.h); the ports of each
+ * node, in the order of the map (map_ports_write()), and the databases (map_databases_write()); the
+ * overrides; the listings (map_listing.h); the sites (map_sites.h).
  */
 #ifndef TARN_MEMBER_MEMBER_STATE_H
 #define TARN_MEMBER_MEMBER_STATE_H

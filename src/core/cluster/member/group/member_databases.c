@@ -1,7 +1,6 @@
 #include "core/cluster/map/map_databases.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/group/member_group.h"
-#include "core/store/features.h"
 
 /* What a node does about the databases of its group (core/cluster/map/map_databases.h).
  *
@@ -60,25 +59,18 @@ static void propose_done(struct member *member, uint64_t ticket, const char *err
     member->databases->is_databases_proposed = false;
 }
 
-/* Proposes the change, or first the level that it needs. Returns whether the change itself was
- * proposed. */
-static bool propose(struct member *member, const struct map_change *change, uint16_t level) {
-    if (member->state.features < level) {
-        member_features_propose(member, level);
-        return false;
-    }
+static void propose(struct member *member, const struct map_change *change) {
     struct buffer changes = BUFFER_EMPTY;
     map_change_write(change, &changes);
     member->databases->is_databases_proposed = true;
     member_propose_changes(member, &changes, propose_done, 0);
-    return true;
 }
 
 /* Proposes that unsharded databases below `count` have keys. A count of 0 releases the anchor. */
-static bool propose_anchor(struct member *member, uint32_t count) {
+static void propose_anchor(struct member *member, uint32_t count) {
     struct map_change change = {.kind = MAP_ANCHOR, .epoch = count, .flag = count != 0};
     memcpy(change.node, member->file.id.bytes, MAP_ID_BYTES);
-    return propose(member, &change, FEATURES_ONE_SERVER);
+    propose(member, &change);
 }
 
 /* Logs that the configured set differs from the cluster's, and the consequence. */
@@ -110,11 +102,9 @@ static bool offer_spread(struct member *member) {
     if (differs && !member->databases->has_offered_spread && applies_configured(member)) {
         struct map_change change = {.epoch = 0};
         map_change_set_sharded(&change, wish);
-        const uint16_t level = map_sharded_level(wish);
-        if (member->state.features >= level) {
-            warn_of_difference(member, "The configured set applies, because this node is alone.");
-        }
-        member->databases->has_offered_spread = propose(member, &change, level);
+        warn_of_difference(member, "The configured set applies, because this node is alone.");
+        member->databases->has_offered_spread = true;
+        propose(member, &change);
         return true;
     }
     if (differs && !member->databases->has_other_sharded) {
@@ -139,8 +129,11 @@ static bool follow_keys(struct member *member, uint32_t filled, uint64_t now_ms)
         propose_anchor(member, filled);
         return true;
     }
-    return now_ms - member->databases->filled_ms >= MEMBER_ANCHOR_IDLE_MS &&
-           propose_anchor(member, 0);
+    const bool is_idle = now_ms - member->databases->filled_ms >= MEMBER_ANCHOR_IDLE_MS;
+    if (is_idle) {
+        propose_anchor(member, 0);
+    }
+    return is_idle;
 }
 
 bool member_databases_propose(struct member *member, uint32_t filled, uint64_t now_ms) {

@@ -1,7 +1,6 @@
 #include "base/memory.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/group/member_group.h"
-#include "core/store/features.h"
 
 /* Heartbeats until the next node of the map looks for failed nodes with new addresses. */
 #define LOOK_BEATS UINT64_C(10)
@@ -52,17 +51,10 @@ static void own_settle(struct member *member, const struct map_node *me) {
     }
 }
 
-/* Brings this node's standalone and Sentinel ports into the map, once all nodes can read them. A
- * node that is alone does not raise the level, so it can still join nodes of an earlier version. */
+/* Brings this node's standalone and Sentinel ports into the map. */
 static void ports_settle(struct member *member, const struct map_node *me) {
     const struct map_ports *ports = &member->plan.settings.ports;
     if (member->queue->is_facts_proposed || memcmp(&me->ports, ports, sizeof(*ports)) == 0) {
-        return;
-    }
-    if (member->state.features < FEATURES_ONE_SERVER) {
-        if (member->state.map->nodes_count > 1) {
-            member_features_propose(member, FEATURES_ONE_SERVER);
-        }
         return;
     }
     struct buffer changes = BUFFER_EMPTY;

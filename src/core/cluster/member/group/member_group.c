@@ -302,11 +302,9 @@ void member_group_found_alone(struct member *member, bool is_new_id, const struc
         (!map_is_vacant(old) || map_marks_removal(old))) {
         memcpy(state.map->removed[state.map->removed_count++], old->group, MAP_ID_BYTES);
     }
-    state.features =
-        map_sites_are_used(state.map) ? (uint16_t)FEATURES_SITES : map_databases_level(state.map);
+    state.features = FEATURES_OLDEST;
     if (kept->count != 0) {
         state.overrides = overrides_copy(kept);
-        state.features = state.features > FEATURES_OVERRIDES ? state.features : FEATURES_OVERRIDES;
     }
     member_state_write(&state, &bytes);
     member_state_free(&state);

@@ -41,9 +41,9 @@ struct queue_state {
 
 /* member_features.c */
 struct levels_state {
-    uint16_t features_known; /* by each node of the map ... */
-    uint64_t features_index; /* ... of this index; 0: that is to be looked at anew */
-    bool is_features_proposed;
+    uint16_t features_known;  /* by each node of the map ... */
+    uint64_t features_index;  /* ... of this index; 0: that is to be looked at anew */
+    uint64_t proposal_due_ms; /* the level is not proposed again before then */
 };
 
 /* member_databases.c */
@@ -137,7 +137,8 @@ void member_features_told(struct member *member, struct member_node *node,
  * not know. */
 bool member_features_clash(const struct member *member, const struct member_node *node);
 void member_features_settle(struct member *member);
-/* Asks the group to agree on the level, if all nodes know it and it is not asked already. */
+/* Asks the group to agree on the level, if all nodes know it. Call it until the group has
+ * agreed. */
 void member_features_propose(struct member *member, uint16_t features);
 
 /* ---- member_databases.c ---- */

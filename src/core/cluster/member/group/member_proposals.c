@@ -60,16 +60,28 @@ static bool lead_propose(struct member *member, struct span entry) {
            raft_member_propose(member->log, &entry, 1, &place) == RAFT_ACCEPTED;
 }
 
+/* Whether the entry must wait for the oldest feature level, which any change may need. A group that
+ * stands still for a merge cannot raise its level, and refuses changes itself. */
+static bool is_held(const struct member *member, const struct member_entry *entry) {
+    return (entry->kind == MEMBER_ENTRY_CHANGES || entry->kind == MEMBER_ENTRY_OVERRIDES) &&
+           member_awaits_level(member) && member->state.merge.number == 0;
+}
+
 void member_lead_changes(struct member *member, struct buffer *changes) {
     struct member_entry entry = {.kind = MEMBER_ENTRY_CHANGES, .changes = buffer_span(changes)};
     struct buffer bytes = BUFFER_EMPTY;
     member_entry_write(&entry, &bytes);
-    lead_propose(member, buffer_span(&bytes));
+    if (!is_held(member, &entry)) {
+        lead_propose(member, buffer_span(&bytes));
+    }
     buffer_free(&bytes);
     buffer_free(changes);
 }
 
 bool member_submit(struct member *member, const struct member_entry *entry) {
+    if (is_held(member, entry)) {
+        return false;
+    }
     struct buffer bytes = BUFFER_EMPTY;
     member_entry_write(entry, &bytes);
     bool is_appended = false;
@@ -241,7 +253,7 @@ bool member_proposals_settle(struct member *member) {
         has_ended = true;
     }
     if (member->queue->proposals != NULL && member->state.map != NULL &&
-        answer_of(member) == NULL) {
+        answer_of(member) == NULL && !is_held(member, &member->queue->proposals->entry)) {
         send_first(member);
         /* The only voter has applied it already. */
         has_ended |= answer_of(member) != NULL;

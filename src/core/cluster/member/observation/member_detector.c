@@ -218,6 +218,7 @@ bool member_peer_read(const struct member *member, const struct raft_id *id,
         .is_linked = node->is_linked,
         .is_dead = node->is_dead,
         .is_relayed = node->route->is_used,
+        .is_outdated = member_is_outdated(member, node),
         .is_suspected = member_is_suspected(member, node),
         .is_loading =
             is_told ? node->census.is_loading : (node->pulse.flags & MEMBER_PULSE_LOADING) != 0,

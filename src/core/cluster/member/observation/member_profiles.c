@@ -2,15 +2,11 @@
  *
  *   each node --- its profile (profile.h) ---> leader: compares all profiles
  *             <-- the census, with verdicts --
- *
- * Nodes before FEATURES_DOCUMENTS send no profile, and get no verdict. While such a node leads,
- * nothing is compared.
  */
 #include "base/memory.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/observation/member_observation.h"
-#include "core/store/features.h"
 
 /* A profile is sent at once if the profile or the leader is new. A message can be lost, so the
  * profile is also repeated after so many heartbeats. */
@@ -48,8 +44,7 @@ void member_profile_send(struct member *member) {
     const struct member_node *self = member_self(member);
     struct raft_id id = member_leader(member);
     const struct member_node *leader = member_node_find(member, &id);
-    if (self->profile == NULL || leader == NULL || leader == self || !member_reaches(leader) ||
-        leader->features.known < FEATURES_DOCUMENTS) {
+    if (self->profile == NULL || leader == NULL || leader == self || !member_reaches(leader)) {
         member->profiles->receiver = (struct raft_id){{0}};
         return;
     }
@@ -61,13 +56,11 @@ void member_profile_send(struct member *member) {
     member->profiles->receiver = id;
 }
 
-/* Returns the profile of a node of the map. The profile of a node that has failed, or that was
- * started again with an earlier version, is unknown. */
+/* Returns the profile of a node of the map. The profile of a node that has failed is unknown. */
 static const struct profile *profile_at(struct member *member, uint16_t i) {
     static const struct profile unknown;
     const struct member_node *node = member_node_at(member, i);
-    bool tells = node == member_self(member) || node->features.known >= FEATURES_DOCUMENTS;
-    bool is_known = tells && node->profile != NULL && !member->state.map->nodes[i].has_failed;
+    bool is_known = node->profile != NULL && !member->state.map->nodes[i].has_failed;
     return is_known ? node->profile : &unknown;
 }
 

@@ -3,7 +3,6 @@
 #include "base/hash/hash.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
-#include "core/store/features.h"
 
 /* A new history counts after this time, in which its first WAL segment reaches the disk. */
 #define HISTORY_SETTLE_MS 1000
@@ -207,11 +206,9 @@ void member_watermark_note(const struct member *member, struct member_node *node
     }
 }
 
-bool member_report_is_premature(const struct member *member, const struct member_node *node,
-                                const struct member_pulse *pulse) {
+bool member_report_is_premature(const struct member_node *node, const struct member_pulse *pulse) {
     return (pulse->flags & MEMBER_PULSE_REPORTS) != 0 &&
-           pulse->watermark.serial < node->watermark.serial &&
-           member->plan.features >= FEATURES_AGING && node->features.known >= FEATURES_AGING;
+           pulse->watermark.serial < node->watermark.serial;
 }
 
 void member_watermark_told(struct member *member, struct member_watermark watermark) {

@@ -35,8 +35,7 @@ void member_watermarks_follow(struct member *member);
 void member_watermark_note(const struct member *member, struct member_node *node,
                            struct member_watermark watermark);
 /* Whether the pulse has an election report whose sender must first get its watermark. */
-bool member_report_is_premature(const struct member *member, const struct member_node *node,
-                                const struct member_pulse *pulse);
+bool member_report_is_premature(const struct member_node *node, const struct member_pulse *pulse);
 /* Takes this node's watermark from a hello. */
 void member_watermark_told(struct member *member, struct member_watermark watermark);
 /* Compares this node's WAL with what it had synced before its restart. */

@@ -424,7 +424,7 @@ void member_link_down(struct member *member, const struct raft_id *id, bool is_d
  * no link has greeted. */
 static void pulse_received(struct member *member, struct member_node *node,
                            struct member_pulse pulse) {
-    const bool is_premature = member_report_is_premature(member, node, &pulse);
+    const bool is_premature = member_report_is_premature(node, &pulse);
     if (is_premature) {
         pulse.flags &= ~(unsigned)MEMBER_PULSE_REPORTS;
     }

@@ -3,7 +3,6 @@
 #include "base/hash/hash.h"
 #include "core/cluster/member/decisions/config/member_overrides.h"
 #include "core/cluster/member/observation/member_watermarks.h"
-#include "core/store/features.h"
 
 #include <errno.h>
 
@@ -22,8 +21,7 @@ static const struct raft_id *file_group(const struct member *member) {
 /* Whether the node uses hints. A cluster of one node has no other copy to prefer. */
 static bool has_hints(const struct member *member) {
     const struct map *map = member->state.map;
-    return member->plan.features >= FEATURES_AGING &&
-           (awaits_topology(member) || (map != NULL && map->nodes_count > 1));
+    return awaits_topology(member) || (map != NULL && map->nodes_count > 1);
 }
 
 /* Passes the contents of the file to their owners. */

@@ -154,7 +154,7 @@ static enum member_outcome apply_entry(struct member_state *state, struct map_ch
 
 START_TEST(the_group_keeps_the_databases_once_it_has_agreed_on_their_level) {
     maps_fill();
-    struct member_state state = {.map = map_borrow(maps.map), .features = FEATURES_LINKS};
+    struct member_state state = {.map = map_borrow(maps.map), .features = FEATURES_ONE_SERVER - 1};
     ck_assert_int_eq(apply_entry(&state, anchor_of('b', 7)), MEMBER_REFUSED);
     state.features = FEATURES_ONE_SERVER;
     ck_assert_int_eq(apply_entry(&state, anchor_of('b', 7)), MEMBER_APPLIED);

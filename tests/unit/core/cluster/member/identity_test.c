@@ -167,9 +167,6 @@ static void restart_isolated(void) {
 START_TEST(another_history_is_a_rollback_only_if_the_node_started_with_it) {
     form_shard(3, 1);
     struct node *replica = &world->nodes[2];
-    world_stop(replica, false);
-    replica->features = FEATURES_KNOWN; /* Older versions do not store their watermark. */
-    world_start(replica);
     server_append(&world->nodes[0]);
     pass_ms(2 * HINTS_PERIOD_MS);
     restart_isolated();

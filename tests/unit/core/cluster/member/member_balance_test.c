@@ -250,20 +250,6 @@ START_TEST(nothing_moves_while_a_primary_with_slots_is_lost) {
 }
 END_TEST
 
-START_TEST(an_older_node_is_sent_nothing_and_is_named) {
-    make_world(3);
-    node(2)->features = FEATURES_MOVES - 1;
-    form(2);
-    ck_assert_ptr_ne(world_leader(world), node(2));
-    balancing_configure(model, BALANCE_AUTO);
-    AWAIT_BALANCER(says("upgrade or have not been reached yet: 10.0.0.2:7002"));
-    balancing_pass(model, PERIODS(8));
-    ck_assert_int_eq(state_at(2), BALANCE_IS_OFF);
-    ck_assert_uint_eq(model->moves, 0);
-    finish();
-}
-END_TEST
-
 /* ---- unsafe scripts ---- */
 
 /* Gives all running nodes this window, and lets them send their tables. */
@@ -280,9 +266,6 @@ static void exchange_scripts(uint64_t window_ms) {
 /* One of three shards owns slots, and a node that does not lead has seen an unsafe script. */
 static void begin_with_script(uint32_t database, bool has_peers) {
     make_world(3);
-    for (size_t i = 0; i < world->count; i++) {
-        node(i)->features = FEATURES_SHARDING;
-    }
     form(1);
     static char address[] = "10.0.0.0:7000";
     static char *const addresses[] = {address};
@@ -312,7 +295,6 @@ START_TEST(an_unsafe_script_holds_the_second_shard_until_it_expires) {
     balancing_pass(model, PERIODS(20));
     ck_assert(says(BALANCER_AWAITS_DECISION));
     ck_assert_uint_eq(model->moves, 0);
-    ck_assert_uint_lt(member_features(leader->member).used, FEATURES_SHARDING);
     exchange_scripts(PERIODS(20));
     AWAIT_BALANCER(slots_of(1) > 0 && slots_of(2) > 0);
     finish();
@@ -342,7 +324,6 @@ static void give_users(size_t number, size_t count) {
 
 START_TEST(a_primary_that_is_known_to_lack_a_user_gets_no_slots) {
     make_world(4);
-    node(0)->features = node(1)->features = node(2)->features = FEATURES_DOCUMENTS;
     form(2);
     ck_assert_ptr_ne(world_leader(world), node(3));
     give_users(0, 2);
@@ -351,7 +332,7 @@ START_TEST(a_primary_that_is_known_to_lack_a_user_gets_no_slots) {
     balancing_configure(model, BALANCE_AUTO);
     AWAIT_BALANCER(says("No slots are migrated to primary 10.0.0.2:7002"));
     ck_assert_uint_eq(slots_of(2), 0);
-    ck_assert_uint_ge(slots_of(3), 380); /* an older node, whose users are unknown */
+    ck_assert_uint_ge(slots_of(3), 380); /* a node whose users are unknown */
 
     give_users(2, 2);
     balancing_come_to_rest(model, LIMIT_MS);
@@ -430,7 +411,6 @@ END_TEST
 static void begin_sites(size_t owners) {
     make_world(6);
     for (size_t i = 0; i < world->count; i++) {
-        node(i)->features = FEATURES_KNOWN;
         map_site_name_set(node(i)->site, span_of_string(i < 3 ? "east" : "west"));
     }
     form(owners);
@@ -485,7 +465,6 @@ int main(void) {
         failed_moves_are_reported_and_tried_less_and_less_often,
         a_cancelled_move_does_not_come_back_soon,
         nothing_moves_while_a_primary_with_slots_is_lost,
-        an_older_node_is_sent_nothing_and_is_named,
         an_unsafe_script_holds_the_second_shard_until_it_expires,
         scripts_hold_nothing_without_peers_or_in_an_unsharded_database,
         a_primary_that_is_known_to_lack_a_user_gets_no_slots,

@@ -2,6 +2,7 @@
  * number at its bound. */
 #include "core/cluster/member/formats/member_bus.h"
 #include "core/cluster/member/formats/member_file.h"
+#include "core/store/features.h"
 
 #include "base/hash/hash.h"
 
@@ -27,6 +28,9 @@ static void check(const struct member_message *message, const struct bound *boun
 START_TEST(a_message_is_whole_and_has_nothing_behind_it) {
     for (int kind = MEMBER_HELLO; kind <= MEMBER_CENSUS; kind++) {
         struct member_message message = {.kind = (enum member_message_kind)kind};
+        if (kind == MEMBER_HELLO) {
+            message.hello.features.known = FEATURES_OLDEST;
+        }
         if (kind == MEMBER_FORWARD || kind == MEMBER_RAFT || kind == MEMBER_CENSUS) {
             message.bytes = span_of_string("123456789");
         }
@@ -34,7 +38,9 @@ START_TEST(a_message_is_whole_and_has_nothing_behind_it) {
         member_message_write(&message, &bytes);
         bounds_check_length(buffer_span(&bytes), takes_message);
         buffer_append_byte(&bytes, 0);
-        ck_assert_msg(!takes_message(bytes.bytes, bytes.length), "kind %d", kind);
+        /* Later versions may append fields to a hello. */
+        ck_assert_msg(takes_message(bytes.bytes, bytes.length) == (kind == MEMBER_HELLO), "kind %d",
+                      kind);
         buffer_free(&bytes);
     }
 }

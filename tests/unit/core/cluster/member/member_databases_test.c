@@ -4,14 +4,13 @@
 #define MEMBERS 3
 #define FILLED 6
 
-/* Forms one shard that owns the anchor. Node 0 is its primary. The last node knows this level. */
-static void form_anchor_shard(uint16_t last_features) {
+/* Forms one shard that owns the anchor. Node 0 is its primary. */
+static void form_anchor_shard(void) {
     world = world_new(2, MEMBERS);
     world->network.keeps_order = true;
     world->quorum = 1;
     world->voters = MEMBERS;
     for (size_t i = 0; i < MEMBERS; i++) {
-        world->nodes[i].features = i + 1 < MEMBERS ? FEATURES_KNOWN : last_features;
         world_start(&world->nodes[i]);
     }
     meet_all();
@@ -32,7 +31,7 @@ static void tell_for(const struct node *node, uint32_t filled, uint64_t ms) {
 }
 
 START_TEST(the_map_is_anchored_while_the_primary_has_keys_and_for_a_while_longer) {
-    form_anchor_shard(FEATURES_KNOWN);
+    form_anchor_shard();
     const struct node *primary = &world->nodes[0];
     const struct node *replica = &world->nodes[1];
     tell_for(replica, FILLED, 1000);
@@ -54,19 +53,9 @@ START_TEST(the_map_is_anchored_while_the_primary_has_keys_and_for_a_while_longer
 }
 END_TEST
 
-START_TEST(a_node_of_an_earlier_version_keeps_databases_out_of_the_map) {
-    form_anchor_shard(FEATURES_LINKS);
-    tell_for(&world->nodes[0], FILLED, 2000);
-    ck_assert(!world->nodes[0].map->is_anchored);
-    ck_assert_uint_lt(member_features(world->nodes[0].member).used, FEATURES_ONE_SERVER);
-    end();
-}
-END_TEST
-
 int main(void) {
     const TTest *tests[] = {
         the_map_is_anchored_while_the_primary_has_keys_and_for_a_while_longer,
-        a_node_of_an_earlier_version_keeps_databases_out_of_the_map,
     };
     return unit_run(unit_suite("member_databases", tests, UNIT_COUNT(tests)));
 }

@@ -209,14 +209,9 @@ START_TEST(a_node_without_room_that_leaves_takes_no_change_of_the_cluster_with_i
 }
 END_TEST
 
-/* Like form_shard_of(), but all nodes have this version, and three of them vote. */
+/* Like form_shard_of(), but three nodes vote. */
 static void form_current_shard(size_t count, size_t members, uint16_t quorum) {
     begin(count, quorum);
-    for (size_t i = 0; i < count; i++) {
-        world_stop(&world->nodes[i], false);
-        world->nodes[i].features = FEATURES_KNOWN;
-        world_start(&world->nodes[i]);
-    }
     meet_all();
     ck_assert_str_eq(give_slot(&world->nodes[0], 0), "");
     for (size_t i = 1; i < members; i++) {
@@ -260,8 +255,12 @@ END_TEST
 START_TEST(a_primary_keeps_its_lease_while_its_raft_log_is_slow) {
     form_current_shard(3, 3, 2);
     world->nodes[0].disk_latency_ms = 1500;
-    member_want_features(world->nodes[1].member, FEATURES_KNOWN, world_clock(&world->nodes[1]));
-    while (member_features(world->nodes[0].member).used != FEATURES_KNOWN) {
+    const uint64_t index = world->nodes[0].map->index;
+    struct map_change change = {.kind = MAP_SLOTS_ADD};
+    memcpy(change.node, world->nodes[0].id.bytes, MAP_ID_BYTES);
+    slot_set_add(&change.slots, 1);
+    world_propose(&world->nodes[1], &change, 1, TICKET);
+    while (world->nodes[0].map->index == index) {
         world_turn(world);
         ck_assert(world_may_serve(&world->nodes[0]));
     }
@@ -309,7 +308,6 @@ START_TEST(a_leader_without_a_wal_does_not_elect_itself_while_a_newer_copy_loads
     world->is_asynchronous = true; /* as without a WAL */
     world->voters = 3;
     for (size_t i = 0; i < world->count; i++) {
-        world->nodes[i].features = FEATURES_KNOWN;
         world_start(&world->nodes[i]);
     }
     meet_all();

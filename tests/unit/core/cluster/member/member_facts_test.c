@@ -73,7 +73,6 @@ START_TEST(voters_that_all_have_new_addresses_find_each_other_through_another_no
     }
     for (size_t i = 0; i < world->count; i++) {
         move(&world->nodes[i]);
-        world->nodes[i].features = FEATURES_KNOWN;
     }
     hub->port = (uint16_t)(_i == 0 ? hub->port - 1000 : hub->port);
     for (size_t i = 0; i < world->count; i++) {

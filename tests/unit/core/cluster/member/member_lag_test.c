@@ -91,10 +91,8 @@ START_TEST(a_stalled_replica_leaves_before_replies_time_out_whatever_the_node_ti
 }
 END_TEST
 
-/* The voters have agreed on no feature level, so the topology is that of the first release. */
 START_TEST(a_primary_that_is_cut_off_acknowledges_nothing_more) {
     form_three();
-    ck_assert_uint_eq(member_features(primary->member).used, 0);
     cut_off(primary);
     world_turn(world);
     const size_t acknowledged = primary->server.acknowledged;

@@ -239,22 +239,6 @@ START_TEST(nodes_that_all_stop_keep_their_votes_however_long_one_saves) {
 }
 END_TEST
 
-/* It tells nobody whether the others can do without them. */
-START_TEST(two_that_stop_one_by_one_leave_a_leader_of_an_older_version_able_to_decide) {
-    world_seed = 15;
-    has_old_node = true;
-    form_shard_of(3, 1, 1);
-    AWAIT(voters_of(&world->nodes[0]) == 3 && world_leader(world) == &world->nodes[0]);
-    for (size_t i = 1; i < 3; i++) {
-        pass_ms(100);
-        leave(&world->nodes[i]);
-        end_process(&world->nodes[i]);
-    }
-    ck_assert_str_eq(give_slot(&world->nodes[0], 1), "");
-    end();
-}
-END_TEST
-
 /* After a restart, the voter begins to retire before it detects that the other node is down. */
 START_TEST(the_only_voter_does_not_wait_for_a_node_that_has_exited) {
     form_shard_of(2, 1, 1);
@@ -362,8 +346,6 @@ int main(void) {
     tcase_add_test(tcase, nodes_that_all_stop_at_once_keep_their_votes);
     tcase_add_test(tcase, a_voter_that_is_gone_before_the_others_are_told_to_stop_keeps_its_vote);
     tcase_add_test(tcase, nodes_that_all_stop_keep_their_votes_however_long_one_saves);
-    tcase_add_test(tcase,
-                   two_that_stop_one_by_one_leave_a_leader_of_an_older_version_able_to_decide);
     tcase_add_loop_test(tcase, a_node_that_waits_for_its_map_can_shut_down, 0, 2);
     tcase_add_test(tcase, the_only_voter_does_not_wait_for_a_node_that_has_exited);
     tcase_add_loop_test(tcase, a_primary_serves_until_its_replica_is_in_sync_and_hands_over, 0, 2);

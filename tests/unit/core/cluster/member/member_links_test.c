@@ -16,7 +16,6 @@ struct layout {
     size_t count;
     size_t members; /* node 0 and its replicas, which are the next nodes */
     uint16_t quorum;
-    size_t old; /* so many of the last nodes are of the version before relays */
 };
 
 /* As many nodes vote as can. */
@@ -26,7 +25,6 @@ static void form(struct layout layout) {
     world->ends_silent_links = true;
     world->quorum = layout.quorum;
     for (size_t i = 0; i < layout.count; i++) {
-        at(i)->features = i + layout.old < layout.count ? FEATURES_KNOWN : FEATURES_MOVES;
         world_start(at(i));
     }
     meet_all();
@@ -79,7 +77,6 @@ START_TEST(healthy_cluster_sends_nothing_about_routes_even_after_a_short_cut) {
     uint64_t before = world->route_messages;
     expect_undisturbed(at(0));
     ck_assert_uint_eq(world->route_messages, before);
-    ck_assert_uint_eq(member_features(at(0)->member).used, 0);
     end();
 }
 END_TEST
@@ -140,20 +137,6 @@ START_TEST(large_cluster_finds_the_only_relay_of_a_primary) {
     ck_assert(world_may_serve(at(0)) || world_may_serve(at(1)));
     AWAIT(member_is_relayed(at(0)->member, &at(19)->id));
     ck_assert_str_eq(give_slot(at(world_may_serve(at(0)) ? 0 : 1), 1), "");
-    end();
-}
-END_TEST
-
-/* The world checks what the old node is sent. */
-START_TEST(old_node_is_no_relay_and_its_cluster_gets_no_reserves) {
-    form((struct layout){.count = 3, .members = 2, .quorum = 2, .old = 1});
-    cut(0, 1, true);
-    pass_ms(LONG_MS);
-    ck_assert(!member_is_relayed(at(0)->member, &at(1)->id));
-    isolate(1, true);
-    AWAIT(!in_sync(at(0), at(1)) && world_may_serve(at(0)));
-    ck_assert(!is_reserve(at(1)));
-    ck_assert_uint_eq(member_features(at(0)->member).used, 0);
     end();
 }
 END_TEST
@@ -524,7 +507,6 @@ int main(void) {
         no_single_broken_link_disturbs_the_primary_and_a_mended_one_is_used_again,
         nodes_in_a_chain_all_reach_each_other_and_agree_on_changes,
         large_cluster_finds_the_only_relay_of_a_primary,
-        old_node_is_no_relay_and_its_cluster_gets_no_reserves,
         primary_that_receives_nothing_is_replaced_whether_it_leads_or_not,
         primary_is_replaced_if_it_and_the_leader_hear_only_each_other,
         leader_that_receives_nothing_does_not_make_itself_the_primary,

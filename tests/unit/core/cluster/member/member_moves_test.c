@@ -5,26 +5,19 @@
 /* A node that is paused for so long is not found to have failed. */
 #define SHORT_PAUSE_MS 700
 
-static bool may_move(const struct node *node) {
-    member_want_features(node->member, FEATURES_MOVES, world_clock(node));
-    return member_features(node->member).used == FEATURES_MOVES;
-}
-
-/* Nodes 0 to 2 form a cluster that has agreed on moves, and node 0 has slot 0. Node 3 is alone. */
+/* Nodes 0 to 2 form a cluster, and node 0 has slot 0. Node 3 is alone. */
 static void form_cluster(void) {
     world = world_new(2, NODES);
     world->network.keeps_order = true;
     world->quorum = 1;
     world->voters = 3;
     for (size_t i = 0; i < NODES; i++) {
-        world->nodes[i].features = FEATURES_KNOWN;
         world_start(&world->nodes[i]);
     }
     world->count--;
     meet_all();
     world->count++;
     ck_assert_str_eq(give_slot(&world->nodes[0], 0), "");
-    AWAIT(may_move(&world->nodes[0]) && may_move(&world->nodes[1]) && may_move(&world->nodes[2]));
     AWAIT(world_status(&world->nodes[0]).voters == 3);
     pass_ms(1000);
 }

@@ -46,7 +46,6 @@ static void start_nodes(uint64_t seed, size_t count) {
         files[i] = (struct files){.users = 0};
     }
     for (size_t i = 0; i < count; i++) {
-        at(i)->features = FEATURES_KNOWN;
         world_start(at(i));
     }
 }
@@ -212,24 +211,6 @@ START_TEST(an_acknowledged_deletion_survives_a_power_loss_and_a_recovery) {
 }
 END_TEST
 
-START_TEST(an_older_node_prevents_overrides_until_it_is_upgraded) {
-    start_nodes(2, 3);
-    world_stop(at(1), false);
-    at(1)->features = FEATURES_DOCUMENTS;
-    world_start(at(1));
-    form();
-    submit(at(0), OVERRIDE_SET, "a");
-    ck_assert_ptr_nonnull(strstr(finish(), "older version"));
-    ck_assert_uint_lt(member_features(at(0)->member).used, FEATURES_OVERRIDES);
-    world_stop(at(1), false);
-    at(1)->features = FEATURES_KNOWN;
-    world_start(at(1));
-    AWAIT(member_features(at(0)->member).used == FEATURES_OVERRIDES);
-    commit(at(0), OVERRIDE_SET, "a");
-    end();
-}
-END_TEST
-
 START_TEST(merging_clusters_unite_their_overrides_and_a_deletion_wins) {
     start_nodes(2, 2);
     for (uint16_t i = 0; i < 2; i++) {
@@ -363,12 +344,10 @@ static void delete_long_names(size_t count) {
     }
 }
 
-/* Restarts a node with the version that knows this feature level. */
-static void restart_as(struct node *node, uint16_t features) {
+static void restart(struct node *node) {
     if (node->member != NULL) {
         world_stop(node, false);
     }
-    node->features = features;
     world_start(node);
 }
 
@@ -391,13 +370,12 @@ START_TEST(deletions_are_purged_only_when_they_take_much_space_and_no_node_needs
     run_ms(500, 4);
     ck_assert_uint_eq(member_overrides(at(0)->member)->set.count, 1);
     ck_assert(has(at(3), OVERRIDE_DELETE, long_name(0)));
-    ck_assert_uint_lt(member_features(at(0)->member).used, FEATURES_AGING);
     end();
 }
 END_TEST
 
 START_TEST(a_full_set_accepts_a_change_as_soon_as_the_last_member_confirms) {
-    enum { DOWN, STANDBY_DOWN, OLDER, HUNG, DEFINES, CAUSES };
+    enum { DOWN, STANDBY_DOWN, HUNG, DEFINES, CAUSES };
     for (int cause = 0; cause < CAUSES; cause++) {
         start_nodes(2, 4);
         if (cause == STANDBY_DOWN) {
@@ -406,7 +384,7 @@ START_TEST(a_full_set_accepts_a_change_as_soon_as_the_last_member_confirms) {
             memcpy(at(3)->site, "west", sizeof("west"));
             ck_assert_str_eq(give_slot(at(0), 1), "");
         }
-        restart_as(at(3), cause == OLDER ? FEATURES_SITES : FEATURES_KNOWN);
+        restart(at(3));
         form();
         ck_assert(map_has_standby(at(0)->map) == (cause == STANDBY_DOWN));
         if (cause == DOWN || cause == STANDBY_DOWN) {
@@ -426,7 +404,7 @@ START_TEST(a_full_set_accepts_a_change_as_soon_as_the_last_member_confirms) {
         }
         files[3].busy_until_ms = 0;
         files[3].users = 1;
-        restart_as(at(3), FEATURES_KNOWN);
+        restart(at(3));
         AWAIT(is_usable(at(3)));
         pass_ms(200);
         commit(at((size_t)cause % 3), OVERRIDE_SET, "new");
@@ -606,17 +584,15 @@ static void expect_deletion_before_logins(const struct node *node) {
     ck_assert_int_ne(member_overrides(node->member)->freshness, OVERRIDES_UNCONFIRMED);
 }
 
-START_TEST(a_removed_node_gets_a_deletion_although_an_old_or_lagging_member_answers_first) {
+START_TEST(a_removed_node_gets_a_deletion_although_a_lagging_member_answers_first) {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        const bool lags = seed % 2 == 0;
         start_nodes(seed, 4);
-        restart_as(at(2), lags ? FEATURES_KNOWN : FEATURES_SITES);
         form();
         commit(at(0), OVERRIDE_SET, "a");
         world_stop(at(3), false);
         remove_last();
         for (size_t i = 0; i < 2; i++) {
-            set_cut(i, 2, lags);
+            set_cut(i, 2, true);
             set_cut(i, 3, true);
         }
         pass_ms(3000);
@@ -626,7 +602,7 @@ START_TEST(a_removed_node_gets_a_deletion_although_an_old_or_lagging_member_answ
         set_cut(0, 3, false);
         set_cut(1, 3, false);
         expect_deletion_before_logins(at(3));
-        restart_as(at(3), FEATURES_KNOWN);
+        restart(at(3));
         ck_assert(nodes_of(at(3)) == 1 && has(at(3), OVERRIDE_DELETE, "a"));
         end();
     }
@@ -642,7 +618,7 @@ static void remove_and_recover(const char *deleted) {
     }
     world_stop(at(1), false);
     world_stop(at(2), false);
-    restart_as(at(0), FEATURES_KNOWN);
+    restart(at(0));
     AWAIT(is_usable(at(0)));
     world->is_overridden = true;
     member_override(at(0)->member, TICKET, world_clock(at(0)));
@@ -845,7 +821,7 @@ START_TEST(a_deletion_spreads_without_a_leader_and_survives_a_restart_and_a_reco
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         lose_leader_after_deletion(seed);
         if (seed % 2 == 0) {
-            restart_as(at(2), FEATURES_KNOWN);
+            restart(at(2));
         }
         world_start(at(3));
         expect_deletion_before_logins(at(3));
@@ -887,7 +863,7 @@ START_TEST(a_read_that_began_before_a_briefing_does_not_undo_it) {
     struct overrides newer = overrides_copy(&member_overrides(late->member)->set);
     newer.items[0].action = OVERRIDE_DELETE;
     newer.items[0].version = ++newer.version;
-    restart_as(late, FEATURES_KNOWN);
+    restart(late);
     AWAIT(late->member->overrides->read_due_ms != 0);
     ck_assert(!is_usable(late));
     member_overrides_recall(late->member, &newer);
@@ -1040,7 +1016,7 @@ START_TEST(a_returning_node_keeps_its_revocations_until_they_are_salvaged) {
     expect_lost_changes(at(0));
 
     set_cut(0, STANDBY, true);
-    restart_as(at(0), FEATURES_KNOWN);
+    restart(at(0));
     AWAIT(is_usable(at(0)));
     expect_lost_changes(at(0));
 
@@ -1106,7 +1082,7 @@ START_TEST(a_returning_node_keeps_a_deletion_that_it_has_only_from_a_briefing) {
     world_stop(at(2), false);
     commit(at(0), OVERRIDE_DELETE, "a");
     world_stop(at(0), false);
-    restart_as(at(1), FEATURES_KNOWN);
+    restart(at(1));
     world_start(at(3));
     pass_ms(5000);
     ck_assert_uint_lt(at(3)->member->state.overrides.version, user_at(at(3), "a")->version);
@@ -1148,7 +1124,7 @@ START_TEST(a_removed_node_gets_a_deletion_whose_version_is_not_higher_after_a_re
             AWAIT(has(at(3), OVERRIDE_DELETE, "a"));
         }
         expect_deletion_before_logins(at(3));
-        restart_as(at(3), FEATURES_KNOWN);
+        restart(at(3));
         expect_deletion_before_logins(at(3));
         end();
     }
@@ -1416,7 +1392,6 @@ int main(void) {
         a_change_is_answered_once_every_running_node_has_applied_it,
         a_node_without_a_leader_uses_its_stored_overrides_and_keeps_them_in_a_recovery,
         an_acknowledged_deletion_survives_a_power_loss_and_a_recovery,
-        an_older_node_prevents_overrides_until_it_is_upgraded,
         merging_clusters_unite_their_overrides_and_a_deletion_wins,
         only_the_side_with_slots_keeps_its_overrides_whichever_absorbs_the_other,
         a_node_that_leaves_keeps_the_overrides_but_does_not_bring_them_back,
@@ -1429,7 +1404,7 @@ int main(void) {
         an_answer_counts_only_for_its_own_round,
         a_node_that_joins_before_the_purge_is_asked_too,
         no_fault_purges_a_deletion_without_every_member,
-        a_removed_node_gets_a_deletion_although_an_old_or_lagging_member_answers_first,
+        a_removed_node_gets_a_deletion_although_a_lagging_member_answers_first,
         a_node_that_was_removed_before_a_recovery_gets_a_deletion,
         a_removed_node_that_reaches_the_recovered_cluster_late_gets_a_deletion,
         a_node_without_a_topology_keeps_a_deletion_across_restarts,

@@ -37,7 +37,6 @@ static void form(size_t total, size_t count, size_t replicas) {
     world->ends_silent_links = true;
     world->settings.requires_full_coverage = false;
     for (size_t i = 0; i < total; i++) {
-        nodes[i].features = FEATURES_KNOWN;
         world_start(&nodes[i]);
     }
     for (size_t i = 1; i < count; i++) {

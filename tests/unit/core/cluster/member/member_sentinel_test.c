@@ -8,14 +8,13 @@
 
 static const struct map_ports ports = {1, 2, 3, 4, 5, 6};
 
-/* Starts four nodes that do not know each other. The first one knows this level. */
-static void begin_nodes(uint16_t first_features) {
+/* Starts four nodes that do not know each other. */
+static void begin_nodes(void) {
     world = world_new(2, NODES);
     world->network.keeps_order = true;
     world->quorum = 1;
     world->voters = 3;
     for (size_t i = 0; i < NODES; i++) {
-        world->nodes[i].features = i == 0 ? first_features : FEATURES_KNOWN;
         world_start(&world->nodes[i]);
     }
 }
@@ -54,21 +53,14 @@ static bool names(const struct node *at, const struct node *node) {
     return map_slot_owner(at->map, SLOT_ANCHOR) == map_find(at->map, node->id.bytes);
 }
 
-START_TEST(ports_come_into_the_map_only_when_the_last_node_can_read_them) {
-    begin_nodes(FEATURES_LINKS);
-    struct node *old = &world->nodes[0];
+START_TEST(ports_come_into_the_map_and_are_stored) {
+    begin_nodes();
+    const struct node *first = &world->nodes[0];
     open_ports(&world->nodes[1]);
-    pass_ms(2000);
     meet_all();
-    pass_ms(2000);
-    ck_assert_uint_lt(member_features(old->member).used, FEATURES_ONE_SERVER);
-    ck_assert(!knows_ports(old, &world->nodes[1]));
-    world_stop(old, false);
-    old->features = FEATURES_KNOWN;
-    world_start(old);
-    AWAIT(knows_ports(old, &world->nodes[1]));
+    AWAIT(knows_ports(first, &world->nodes[1]));
 
-    struct member_state state = {.map = old->map, .features = FEATURES_ONE_SERVER};
+    struct member_state state = {.map = first->map, .features = FEATURES_ONE_SERVER};
     struct member_state again = MEMBER_STATE_EMPTY;
     struct buffer bytes = BUFFER_EMPTY;
     member_state_write(&state, &bytes);
@@ -81,19 +73,8 @@ START_TEST(ports_come_into_the_map_only_when_the_last_node_can_read_them) {
 }
 END_TEST
 
-START_TEST(a_change_with_ports_is_refused_before_the_group_has_agreed) {
-    begin_nodes(FEATURES_KNOWN);
-    meet_all();
-    struct map_change change = {.kind = MAP_NODE_PORTS, .ports = ports};
-    memcpy(change.node, world->nodes[1].id.bytes, MAP_ID_BYTES);
-    world_propose(&world->nodes[1], &change, 1, TICKET);
-    ck_assert_str_eq(await(), MEMBER_PORTS_NOT_AGREED);
-    end();
-}
-END_TEST
-
 START_TEST(any_node_has_the_primary_hand_over_once_and_then_knows_the_successor) {
-    begin_nodes(FEATURES_KNOWN);
+    begin_nodes();
     form_anchor_shard(1);
     const size_t askers[] = {0, 0, OUTSIDER, 1};
     for (size_t i = 0; i < UNIT_COUNT(askers); i++) {
@@ -109,7 +90,7 @@ START_TEST(any_node_has_the_primary_hand_over_once_and_then_knows_the_successor)
 END_TEST
 
 START_TEST(a_primary_without_a_fit_replica_refuses_and_serves_on) {
-    begin_nodes(FEATURES_KNOWN);
+    begin_nodes();
     form_anchor_shard(1);
     configure(&world->nodes[1], 0, true);
     pass_ms(1000);
@@ -122,14 +103,6 @@ START_TEST(a_primary_without_a_fit_replica_refuses_and_serves_on) {
 }
 END_TEST
 
-START_TEST(a_primary_of_an_earlier_version_is_not_asked) {
-    begin_nodes(FEATURES_LINKS);
-    form_anchor_shard(1);
-    ck_assert_ptr_nonnull(strstr(step_down_at(&world->nodes[1]), "runs an older version"));
-    end();
-}
-END_TEST
-
 /* Restarts the node with a version that knows this level. */
 static void restart_with(struct node *node, uint16_t features) {
     world_stop(node, false);
@@ -138,14 +111,13 @@ static void restart_with(struct node *node, uint16_t features) {
 }
 
 START_TEST(a_member_that_is_downgraded_below_the_agreed_level_fails_until_it_is_upgraded) {
-    for (size_t i = 0; i < 2; i++) {
-        begin_nodes(FEATURES_KNOWN);
+    for (size_t i = 0; i < 4; i++) {
+        begin_nodes();
         form_anchor_shard(1);
-        struct node *old = &world->nodes[i];
-        const struct node *other = &world->nodes[1 - i];
-        open_ports(other);
-        AWAIT(knows_ports(old, other));
-        restart_with(old, FEATURES_LINKS);
+        struct node *old = &world->nodes[i % 2];
+        const struct node *other = &world->nodes[1 - i % 2];
+        AWAIT(member_features(other->member).used == FEATURES_KNOWN);
+        restart_with(old, i < 2 ? FEATURES_OLDEST : FEATURES_OLDEST - 1);
         pass_ms(10000);
         ck_assert(other->map->nodes[map_find(other->map, old->id.bytes)].has_failed);
         ck_assert(!in_sync(other, old));
@@ -160,11 +132,9 @@ END_TEST
 
 int main(void) {
     const TTest *const tests[] = {
-        ports_come_into_the_map_only_when_the_last_node_can_read_them,
-        a_change_with_ports_is_refused_before_the_group_has_agreed,
+        ports_come_into_the_map_and_are_stored,
         any_node_has_the_primary_hand_over_once_and_then_knows_the_successor,
         a_primary_without_a_fit_replica_refuses_and_serves_on,
-        a_primary_of_an_earlier_version_is_not_asked,
         a_member_that_is_downgraded_below_the_agreed_level_fails_until_it_is_upgraded,
     };
     return unit_run(unit_suite("member_sentinel", tests, UNIT_COUNT(tests)));

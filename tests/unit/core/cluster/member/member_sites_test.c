@@ -107,20 +107,14 @@ START_TEST(the_member_file_keeps_a_generation_or_a_refusal) {
 }
 END_TEST
 
-START_TEST(a_hello_has_a_generation_only_with_sites) {
-    struct member_message hello = {.kind = MEMBER_HELLO, .hello.features.known = FEATURES_SITES};
+START_TEST(a_hello_has_the_generation) {
+    struct member_message hello = {.kind = MEMBER_HELLO, .hello.features.known = FEATURES_OLDEST};
     struct member_message read;
     struct buffer bytes = BUFFER_EMPTY;
-    member_message_write(&hello, &bytes);
-    const size_t plain_length = bytes.length;
     hello.hello.generation = generation;
-    buffer_clear(&bytes);
     member_message_write(&hello, &bytes);
-    ck_assert_uint_eq(bytes.length, plain_length + MAP_GENERATION_BYTES);
     ck_assert(member_message_read(buffer_span(&bytes), &read));
     ck_assert_mem_eq(&read.hello.generation, &generation, sizeof(generation));
-    ck_assert(member_message_read(span_of(bytes.bytes, plain_length), &read));
-    ck_assert_uint_eq(read.hello.generation.cluster, 0);
     buffer_free(&bytes);
 }
 END_TEST
@@ -338,7 +332,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         the_member_file_keeps_a_generation_or_a_refusal,
-        a_hello_has_a_generation_only_with_sites,
+        a_hello_has_the_generation,
         a_node_acknowledges_nothing_from_its_dismissal_on,
         the_only_node_with_acknowledged_writes_stays_complete,
         a_promotion_chooses_the_longest_wal,

@@ -87,7 +87,7 @@ START_TEST(of_two_groups_each_knows_what_the_other_one_writes) {
 }
 END_TEST
 
-/* As long as nothing new is written, 0.1.0 reads the state. */
+/* A cluster of 0.5.0 can still be at level 0. */
 START_TEST(a_state_has_another_format_only_with_a_level) {
     for (uint16_t features = 0; features < 2; features++) {
         struct member_state state = state_of("ab", 'g', features);

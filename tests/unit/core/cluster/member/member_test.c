@@ -393,7 +393,6 @@ START_TEST(nodes_with_different_timeouts_do_not_suspect_each_other) {
     world->network.keeps_order = true;
     world->node_timeout_ms = 30000;
     for (size_t i = 0; i < 3; i++) {
-        world->nodes[i].features = FEATURES_KNOWN;
         world_start(&world->nodes[i]);
     }
     meet_all();
@@ -1579,49 +1578,78 @@ START_TEST(each_node_hears_whose_disk_is_full_or_fails) {
 }
 END_TEST
 
-/* ---- levels of core/store/features.h: node 0 knows none, the others do ---- */
+/* ---- levels of core/store/features.h: an old node 0 has the oldest level ---- */
 
 static uint16_t features_of(const struct node *node) {
     return member_features(node->member).used;
 }
 
 static void want(struct node *node) {
-    member_want_features(node->member, 1, world_clock(node));
+    member_want_features(node->member, FEATURES_KNOWN, world_clock(node));
 }
 
 static void upgrade(struct node *node) {
     world_stop(node, false);
-    node->features = 1;
+    node->features = FEATURES_KNOWN;
     world_start(node);
 }
 
 static void expect_behind(const struct node *node, const char *names) {
     struct buffer text = BUFFER_EMPTY;
-    member_features_behind(node->member, 1, &text);
+    member_features_behind(node->member, FEATURES_KNOWN, &text);
     buffer_append_byte(&text, '\0');
     ck_assert_str_eq(text.bytes, names);
     buffer_free(&text);
 }
 
-START_TEST(what_is_new_is_written_once_all_nodes_know_it_and_from_then_on) {
+START_TEST(the_leader_raises_the_level_for_good_once_all_nodes_know_it) {
     has_old_node = true;
     form_shard(3, 1);
     want(&world->nodes[1]);
     pass_ms(2000);
-    ck_assert_uint_eq(features_of(&world->nodes[1]), 0);
+    ck_assert_uint_eq(features_of(&world->nodes[1]), FEATURES_OLDEST);
     expect_behind(&world->nodes[1], "10.0.0.0:7000");
     upgrade(&world->nodes[0]);
-    pass_ms(2000);
-    ck_assert_uint_eq(features_of(&world->nodes[1]), 0); /* nobody needs it any more */
-    want(&world->nodes[1]);
-    AWAIT(features_of(&world->nodes[0]) == 1 && features_of(&world->nodes[2]) == 1);
+    AWAIT(features_of(&world->nodes[0]) == FEATURES_KNOWN &&
+          features_of(&world->nodes[2]) == FEATURES_KNOWN);
     expect_behind(&world->nodes[1], "");
     /* Who has started again has not heard of all nodes yet, and knows nevertheless. */
     for (size_t i = 0; i < 3; i++) {
         world_stop(&world->nodes[i], false);
     }
     world_start(&world->nodes[1]);
-    ck_assert_uint_eq(features_of(&world->nodes[1]), 1);
+    ck_assert_uint_eq(features_of(&world->nodes[1]), FEATURES_KNOWN);
+    end();
+}
+END_TEST
+
+START_TEST(a_member_that_has_not_been_heard_counts_as_the_oldest_level) {
+    has_old_node = true;
+    form_shard(3, 1);
+    for (size_t i = 0; i < 3; i++) {
+        world_stop(&world->nodes[i], false);
+    }
+    world_start(&world->nodes[1]);
+    world_start(&world->nodes[2]);
+    AWAIT(world_leader(world) != NULL);
+    pass_ms(2000);
+    ck_assert_uint_eq(member_features(world->nodes[1].member).known_by_group, FEATURES_OLDEST);
+    ck_assert_uint_eq(features_of(&world->nodes[1]), FEATURES_OLDEST);
+    end();
+}
+END_TEST
+
+START_TEST(a_node_that_is_alone_can_join_older_ones_but_none_below_the_oldest_level) {
+    has_old_node = true;
+    begin(3, 1);
+    world_stop(&world->nodes[2], false);
+    world->nodes[2].features = FEATURES_OLDEST - 1;
+    world_start(&world->nodes[2]);
+    pass_ms(2000);
+    world_meet(&world->nodes[1], &world->nodes[2], TICKET);
+    ck_assert_ptr_nonnull(strstr(await(), "The other node " OUTDATED_VERSION_TEXT));
+    world_meet(&world->nodes[1], &world->nodes[0], TICKET);
+    ck_assert_str_eq(await(), "");
     end();
 }
 END_TEST
@@ -1634,7 +1662,7 @@ START_TEST(a_node_that_does_not_know_what_a_cluster_writes_stays_out_until_it_is
     struct node *one = &world->nodes[1];
     ck_assert_str_eq(give_slot(one, 0), "");
     want(one);
-    AWAIT(features_of(one) == 1);
+    AWAIT(features_of(one) == FEATURES_KNOWN);
     world_meet(one, old, TICKET);
     ck_assert_str_eq(await(), MEMBER_FEATURES_CLASH);
     world_meet(old, one, TICKET);
@@ -1642,7 +1670,7 @@ START_TEST(a_node_that_does_not_know_what_a_cluster_writes_stays_out_until_it_is
     /* Who knows it may come in, and finds it in use. */
     world_meet(&world->nodes[2], one, TICKET);
     ck_assert_str_eq(await(), "");
-    AWAIT(features_of(&world->nodes[2]) == 1);
+    AWAIT(features_of(&world->nodes[2]) == FEATURES_KNOWN);
     world_meet(old, one, TICKET);
     ck_assert_str_eq(await(), MEMBER_FEATURES_CLASH);
     ck_assert_uint_eq(nodes_of(old), 1);
@@ -1650,7 +1678,7 @@ START_TEST(a_node_that_does_not_know_what_a_cluster_writes_stays_out_until_it_is
     pass_ms(1000);
     world_meet(old, one, TICKET);
     ck_assert_str_eq(await(), "");
-    AWAIT(nodes_of(old) == 3 && features_of(old) == 1);
+    AWAIT(nodes_of(old) == 3 && features_of(old) == FEATURES_KNOWN);
     end();
 }
 END_TEST
@@ -1659,36 +1687,18 @@ START_TEST(a_joining_node_cannot_raise_the_level_above_what_a_member_knows) {
     begin(3, 1);
     for (size_t i = 0; i < 3; i++) {
         world_stop(&world->nodes[i], false);
-        world->nodes[i].features = i == 0 ? 1 : 2;
+        world->nodes[i].features = i == 0 ? FEATURES_OLDEST : FEATURES_KNOWN;
         world_start(&world->nodes[i]);
     }
     pass_ms(1000);
     world_meet(&world->nodes[1], &world->nodes[0], TICKET);
     ck_assert_str_eq(await(), "");
     struct node *newcomer = &world->nodes[2];
-    member_want_features(newcomer->member, 2, world_clock(newcomer));
-    AWAIT(features_of(newcomer) == 2);
+    want(newcomer);
+    AWAIT(features_of(newcomer) == FEATURES_KNOWN);
     world_meet(newcomer, &world->nodes[1], TICKET);
     ck_assert_str_eq(await(), MEMBER_FEATURES_CLASH);
-    ck_assert_uint_eq(features_of(&world->nodes[1]), 0);
-    end();
-}
-END_TEST
-
-START_TEST(a_cluster_that_is_merged_brings_what_it_writes_along) {
-    has_old_node = true;
-    begin(4, 1);
-    upgrade(&world->nodes[0]);
-    pass_ms(1000);
-    world_meet(&world->nodes[1], &world->nodes[0], TICKET);
-    ck_assert_str_eq(await(), "");
-    ck_assert_str_eq(give_slot(&world->nodes[2], 0), "");
-    want(&world->nodes[2]);
-    AWAIT(features_of(&world->nodes[2]) == 1);
-    ck_assert_uint_eq(features_of(&world->nodes[0]), 0);
-    world_meet(&world->nodes[2], &world->nodes[0], TICKET);
-    ck_assert_str_eq(await(), "");
-    AWAIT(features_of(&world->nodes[0]) == 1 && features_of(&world->nodes[1]) == 1);
+    ck_assert_uint_eq(features_of(&world->nodes[1]), FEATURES_OLDEST);
     end();
 }
 END_TEST
@@ -1770,10 +1780,11 @@ int main(void) {
         a_replica_that_moves_leaves_the_copies_of_both_shards_in_two_zones,
         no_replica_moves_for_one_that_is_back_soon,
         each_node_hears_whose_disk_is_full_or_fails,
-        what_is_new_is_written_once_all_nodes_know_it_and_from_then_on,
+        the_leader_raises_the_level_for_good_once_all_nodes_know_it,
         a_node_that_does_not_know_what_a_cluster_writes_stays_out_until_it_is_upgraded,
         a_joining_node_cannot_raise_the_level_above_what_a_member_knows,
-        a_cluster_that_is_merged_brings_what_it_writes_along,
+        a_member_that_has_not_been_heard_counts_as_the_oldest_level,
+        a_node_that_is_alone_can_join_older_ones_but_none_below_the_oldest_level,
     };
     return unit_run(unit_suite("member", tests, UNIT_COUNT(tests)));
 }

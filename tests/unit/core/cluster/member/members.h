@@ -3,6 +3,7 @@
 #ifndef TARN_TESTS_UNIT_MEMBER_MEMBERS_H
 #define TARN_TESTS_UNIT_MEMBER_MEMBERS_H
 
+#include "core/store/features.h"
 #include "tests/simulation/cluster_world.h"
 #include "tests/unit/unit.h"
 
@@ -12,7 +13,7 @@
 
 static struct world *world; /* of the test that runs */
 static uint64_t world_seed = 7;
-static bool has_old_node; /* until end(): node 0 has the level of version 0.1.0 */
+static bool has_old_node; /* until end(): node 0 has the level of version 0.5.0 */
 
 /* On so many hosts, which are in no zone; 0: each node on its own. */
 static inline void begin_on(size_t hosts, size_t count, uint16_t quorum) {
@@ -23,7 +24,7 @@ static inline void begin_on(size_t hosts, size_t count, uint16_t quorum) {
     world->quorum = quorum;
     world->voters = 3;
     if (has_old_node) {
-        world->nodes[0].features = 0;
+        world->nodes[0].features = FEATURES_OLDEST;
     }
     for (size_t i = 0; i < count; i++) {
         world_start(&world->nodes[i]);

@@ -49,12 +49,8 @@ static char name_of(uint16_t node) {
  * its changes. */
 static struct buffer plan_of(uint16_t donor, const struct planner_node *seen, uint64_t waited_ms) {
     struct planner planner = {.calm_since_ms = 0};
-    struct planner_view view = {.map = maps.map,
-                                .nodes = seen,
-                                .now_ms = 1,
-                                .donor = donor,
-                                .min_replicas = min_replicas,
-                                .may_swap = true};
+    struct planner_view view = {
+        .map = maps.map, .nodes = seen, .now_ms = 1, .donor = donor, .min_replicas = min_replicas};
     struct buffer changes = BUFFER_EMPTY;
     struct buffer note = BUFFER_EMPTY;
     for (int i = 0; i < 2 && changes.length == 0; i++, view.now_ms += waited_ms) {
@@ -341,7 +337,7 @@ END_TEST
 static bool is_due_after(const struct planner_node *seen, uint64_t waited_ms) {
     struct planner planner = {.calm_since_ms = 0};
     struct planner_forecast forecast = {.prospect = PLANNER_STAYS};
-    struct planner_view view = {.map = maps.map, .nodes = seen, .may_swap = true};
+    struct planner_view view = {.map = maps.map, .nodes = seen};
     planner_foresee(&planner, &view, &forecast);
     view.now_ms += waited_ms;
     planner_foresee(&planner, &view, &forecast);
@@ -469,8 +465,7 @@ static const char *moves_within(uint64_t minutes, const char *unfed) {
         const struct planner_view view = {.map = maps.map,
                                           .nodes = seen,
                                           .now_ms = 1000 * second,
-                                          .donor = (uint16_t)((second + 1) % 2),
-                                          .may_swap = true};
+                                          .donor = (uint16_t)((second + 1) % 2)};
         struct buffer changes = BUFFER_EMPTY;
         struct buffer note = BUFFER_EMPTY;
         planner_next(&planners[view.donor], &view, &changes, &note);

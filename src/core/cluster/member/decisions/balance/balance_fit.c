@@ -72,7 +72,8 @@ struct balance_fit balance_fit_of(const struct balance_schedule *schedule,
         }
         const uint16_t primary = map->shards[shard].primary;
         const uint16_t small_disk = find_small_disk(map, shard, capacities, arrivals[shard]);
-        /* The usage of an earlier version is unknown, so its own slots count as added. */
+        /* The usage of a node that has not reported it is unknown, so its own slots count as
+         * added. */
         const uint64_t unknown_bytes =
             capacities[primary].usage.used_bytes == 0 ? arrivals[shard].held_bytes : 0;
         const struct capacity_verdict verdict =

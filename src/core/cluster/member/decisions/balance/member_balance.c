@@ -9,7 +9,6 @@
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/safety/fitness.h"
-#include "core/store/features.h"
 
 /* A report counts for so many periods, and for the time in which a node fails. */
 #define REPORT_PERIODS 2
@@ -105,7 +104,7 @@ void member_figures_tell(struct member *member, const struct balance_figure *slo
     const struct member_node *node = member_node_find(member, &leader);
     if (member_leads(member)) {
         take_figures(member, &member->file.id, buffer_span(&bytes));
-    } else if (node != NULL && node->features.known >= FEATURES_MOVES) {
+    } else if (node != NULL) {
         member_profile_send(member); /* The leader must know the users before it plans. */
         member_scripts_send(member, true);
         member_send(member, &leader,
@@ -133,7 +132,7 @@ static void send_reports(struct member *member) {
     struct member_message message = {.kind = MEMBER_BALANCE, .bytes = buffer_span(&bytes)};
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         const struct member_node *node = member_node_at(member, i);
-        if (node != member_self(member) && node->features.known >= FEATURES_MOVES) {
+        if (node != member_self(member)) {
             member_send(member, &node->id, &message);
         }
     }
@@ -188,27 +187,15 @@ static const char *site_obstacle(const struct map *map) {
     return NULL;
 }
 
-/* Ends a period of the balancer, which waits while a node is too old for slot migrations. */
+/* Ends a period of the balancer. */
 static void look(struct member *member) {
-    if (member_features(member).known_by_group >= FEATURES_MOVES) {
-        const struct map *map = member->state.map;
-        struct capacity *capacities = memory_alloc_zeroed(map->nodes_count * sizeof(*capacities));
-        for (uint16_t i = 0; i < map->nodes_count; i++) {
-            capacities[i] = fitness_capacity_of(member_node_at(member, i), 0);
-        }
-        balancer_look(member->balance->balancer, map, capacities);
-        memory_free(capacities);
-        return;
+    const struct map *map = member->state.map;
+    struct capacity *capacities = memory_alloc_zeroed(map->nodes_count * sizeof(*capacities));
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        capacities[i] = fitness_capacity_of(member_node_at(member, i), 0);
     }
-    struct buffer names = BUFFER_EMPTY;
-    struct buffer sentence = BUFFER_EMPTY;
-    member_features_behind(member, FEATURES_MOVES, &names);
-    buffer_append_string(&sentence, "These nodes need an upgrade or have not been reached yet: ");
-    buffer_append_span(&sentence, buffer_span(&names));
-    buffer_append_byte(&sentence, '\0');
-    balancer_wait(member->balance->balancer, sentence.bytes);
-    buffer_free(&names);
-    buffer_free(&sentence);
+    balancer_look(member->balance->balancer, map, capacities);
+    memory_free(capacities);
 }
 
 static void propose_done(struct member *member, uint64_t ticket, const char *error) {
@@ -292,11 +279,7 @@ void member_balance_beat(struct member *member) {
     }
     say_news(member);
     if (balancer_is_moving(balance->balancer) && !balance->is_proposing) {
-        if (member->state.features >= FEATURES_MOVES) {
-            propose_move(member);
-        } else {
-            member_features_propose(member, FEATURES_MOVES);
-        }
+        propose_move(member);
     }
 }
 

@@ -7,8 +7,7 @@
  *   balancer_take_figures() <--------------- member_figures_tell()
  *   with each heartbeat: proposes a move
  *
- * With cluster-rebalance off nothing is sent or measured. Nodes that do not know FEATURES_MOVES get
- * no report, and no slot moves while the map has such a node.
+ * With cluster-rebalance off nothing is sent or measured.
  */
 #ifndef TARN_MEMBER_MEMBER_BALANCE_H
 #define TARN_MEMBER_MEMBER_BALANCE_H

@@ -5,7 +5,6 @@
 #include "core/cluster/member/decisions/config/member_overrides.h"
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/formats/member_notes.h"
-#include "core/store/features.h"
 
 /* The pause between two requests to one node. */
 #define ASK_MS 500
@@ -166,8 +165,7 @@ static bool lacks_updates(const struct member *member) {
     if (since_ms == 0 && member_is_saving(member)) {
         since_ms = member->save_began_ms;
     }
-    return since_ms != 0 && member->now_ms - since_ms >= ASK_MS &&
-           member->plan.features >= FEATURES_AGING && member->next.phase == 0 &&
+    return since_ms != 0 && member->now_ms - since_ms >= ASK_MS && member->next.phase == 0 &&
            member_me(member) != MAP_NOBODY;
 }
 
@@ -182,7 +180,7 @@ void member_briefing_received(struct member *member, struct member_node *node, s
 static bool may_have_overrides(const struct member *member) {
     bool may = member_overrides_are_expected(member);
     for (size_t i = 1; i < member->node_count; i++) {
-        may |= member->nodes[i].features.used >= FEATURES_OVERRIDES;
+        may |= member->nodes[i].features.used != 0;
     }
     return may;
 }
@@ -192,7 +190,7 @@ static bool may_have_overrides(const struct member *member) {
 static bool ask(struct member *member, struct member_node *node, bool only_newer) {
     struct briefing_peer *peer = &node->config->briefing;
     if (!member_reaches(node) || !node->has_current_features || node->has_diverged ||
-        node->features.known < FEATURES_AGING || member->now_ms < peer->ask_due_ms) {
+        member_is_outdated(member, node) || member->now_ms < peer->ask_due_ms) {
         return false;
     }
     char wanted[sizeof(uint64_t)];
@@ -223,7 +221,7 @@ static void poll_members(struct member *member) {
 void member_briefing_settle(struct member *member, bool is_removed) {
     struct briefing_state *own = &member->overrides->briefing;
     if (!(is_removed || is_outdated(member) || is_between_groups(member)) ||
-        member->plan.features < FEATURES_AGING || !may_have_overrides(member)) {
+        !may_have_overrides(member)) {
         *own = (struct briefing_state){.deadline_ms = 0};
         poll_members(member);
         return;
@@ -251,8 +249,7 @@ static bool may_get_answer(const struct member *member) {
         const struct member_node *node = member_node_find(member, &id);
         if (node == NULL ||
             (node != member_self(member) && !node->is_dead &&
-             !node->config->briefing.has_answered &&
-             !(node->has_current_features && node->features.known < FEATURES_AGING))) {
+             !node->config->briefing.has_answered && !member_is_outdated(member, node))) {
             return true;
         }
     }
@@ -275,7 +272,7 @@ void member_briefing_warn_if_missed(struct member *member) {
     const struct briefing_state *own = &member->overrides->briefing;
     if (own->deadline_ms != 0 && !own->has_answer) {
         member_say(member, MEMBER_WARNING,
-                   "No member has sent the cluster's current users, which needs version 0.4.0. "
+                   "No member has sent the cluster's current users. "
                    "Logins that were revoked while this node was down still work here. Stop this "
                    "node, or repeat those changes on it.");
     }

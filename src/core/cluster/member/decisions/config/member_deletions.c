@@ -5,7 +5,6 @@
 #include "core/cluster/member/decisions/config/member_overrides.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
-#include "core/store/features.h"
 
 /* A round starts without a request once the free space is at most this multiple of the deletions.
  * The free space must last while a member is down. */
@@ -121,12 +120,6 @@ void member_deletions_received(struct member *member, struct member_node *node, 
     }
 }
 
-/* Whether the node's version has this protocol. */
-static bool knows_protocol(struct member *member, const struct member_node *node) {
-    return (node == member_self(member) ? member->plan.features : node->features.known) >=
-           FEATURES_AGING;
-}
-
 /* ---- every member ---- */
 
 bool member_deletions_take_check(struct member *member, struct buffer *deletions) {
@@ -164,10 +157,6 @@ bool member_deletions_await(struct member *member, struct raft_id *blocker) {
     const struct raft_id id = member_leader(member);
     const struct member_node *leader = member_node_find(member, &id);
     if (!request->is_finished && leader != NULL && member->now_ms >= request->send_due_ms) {
-        if (!knows_protocol(member, leader)) {
-            *blocker = id;
-            return true;
-        }
         request->send_due_ms = member->now_ms + member->timing.heartbeat_ms;
         send_message(
             member, &id,
@@ -238,7 +227,7 @@ static const struct member_node *find_blocker(struct member *member) {
         const bool is_down = node != member_self(member) &&
                              (!member_reaches(node) || member_is_suspected(member, node));
         if (node->deletions->answered != round->number &&
-            (is_down || !knows_protocol(member, node) || member->now_ms >= round->deadline_ms)) {
+            (is_down || member->now_ms >= round->deadline_ms)) {
             return node;
         }
     }

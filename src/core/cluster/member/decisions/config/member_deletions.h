@@ -11,7 +11,7 @@
  *
  * Invariants
  *  1. A deletion is purged only if every member has applied it, and has afterwards found that it
- *     does not define the user. A member that is down or older than FEATURES_AGING prevents that.
+ *     does not define the user. A member that is down prevents that.
  *  2. An answer counts only for its round, which ends with a change of leader or of the members.
  *  3. The leader appends the purge directly after the last entry that it has applied. So no node
  *     can join, and no user can change, between the decision and its effect.

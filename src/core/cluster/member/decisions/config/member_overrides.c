@@ -5,7 +5,6 @@
 #include "core/cluster/member/decisions/identity/member_identity.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
 #include "core/cluster/member/group/member_group.h"
-#include "core/store/features.h"
 
 #include <stdio.h>
 
@@ -13,8 +12,7 @@
     "CLUSTERDOWN Users and shared options cannot be changed while the cluster has no leader"
 #define UNKNOWN_OUTCOME                                                                            \
     "CLUSTERDOWN No majority of voters acknowledged the change. It may or may not take effect"
-/* Bounds the node addresses in an error, so that the advice after them fits. */
-#define NAMES_BYTES_MAX 120
+/* Bounds the address in an error, so that the advice after it fits. */
 #define HOST_BYTES_MAX 64
 /* An error blames the deletions for a full set only if they take this much space. */
 #define BLAMED_BYTES_MIN (OVERRIDES_BYTES_MAX / 16)
@@ -306,31 +304,13 @@ static void proposal_done(struct member *member, uint64_t ticket, const char *er
     }
 }
 
-/* Rejects the change, and names the nodes that are not known to support overrides. */
-static void reject_for_old_nodes(struct member *member) {
-    struct buffer names = BUFFER_EMPTY;
-    char error[MEMBER_ERROR_BYTES];
-    member_features_behind(member, FEATURES_OVERRIDES, &names);
-    buffer_append_byte(&names, '\0');
-    (void)snprintf(error, sizeof(error),
-                   "ERR Cannot store the change in the cluster, because these nodes run an older "
-                   "version or are down: %.*s. Upgrade or start them first",
-                   NAMES_BYTES_MAX, names.bytes);
-    buffer_free(&names);
-    member_answer(member, &member->overrides->wish, error);
-}
-
-/* Proposes the change once there is a leader and the feature level is enabled. Until then, the
+/* Proposes the change once there is a leader. Until then, the
  * change can still fail without an effect. */
 static void propose(struct member *member) {
     struct member_overrides *own = member->overrides;
     const struct member_entry entry = {.kind = MEMBER_ENTRY_OVERRIDES};
     if (!has_joined(member)) {
         member_answer(member, &own->wish, "CLUSTERDOWN This node has not joined its cluster yet");
-    } else if (member_features(member).known_by_group < FEATURES_OVERRIDES) {
-        reject_for_old_nodes(member);
-    } else if (member->state.features < FEATURES_OVERRIDES) {
-        member_features_propose(member, FEATURES_OVERRIDES);
     } else if (has_leader(member) && member->queue->proposal_count < MEMBER_PROPOSALS_MAX) {
         struct buffer changes = BUFFER_EMPTY;
         buffer_append_span(&changes, buffer_span(&own->changes));
@@ -349,8 +329,8 @@ static void reject_for_space(struct member *member, const struct raft_id *blocke
         const struct map_facts *facts = &map->nodes[place].facts;
         (void)snprintf(error, sizeof(error),
                        "ERR The cluster's overrides would exceed the limit of 128 KiB. Deleted "
-                       "users count until node %.*s:%u confirms that it lacks them. Start or "
-                       "upgrade it, or fix and reload its files",
+                       "users count until node %.*s:%u confirms that it lacks them. Start it, "
+                       "or fix and reload its files",
                        HOST_BYTES_MAX, map_facts_host(facts), map_facts_port(facts, false));
     }
     member_answer(member, &member->overrides->wish, error);
@@ -408,12 +388,6 @@ void member_overrides_settle(struct member *member) {
             member_salvage_settle(member);
         }
         update_view(member);
-        /* Enabling the level needs word from every node, so it must not wait until one is down. A
-         * node that is alone does not enable it, and can still join an older cluster. */
-        if (member->is_beating && member->state.map->nodes_count > 1 &&
-            member->state.merge.number == 0) {
-            member_features_propose(member, FEATURES_OVERRIDES);
-        }
     }
     update_freshness(member);
     if (member->overrides->wish.is_active) {

@@ -19,8 +19,7 @@
  *     respond within the node timeout. A change of options waits only for the node's own site.
  *
  * MEMBER_OVERRIDES on the bus: enum overrides_step (1), and a body. That of a question or an answer
- * is a version (8). The receiver of a question answers once it has applied that version. Only
- * clusters at FEATURES_OVERRIDES send these two steps. The others need FEATURES_AGING.
+ * is a version (8). The receiver of a question answers once it has applied that version.
  *
  * Thread: the member's.
  */

@@ -6,7 +6,6 @@
 #include "core/cluster/member/decisions/config/member_overrides.h"
 #include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
-#include "core/store/features.h"
 
 #include <errno.h>
 
@@ -350,7 +349,7 @@ void member_salvage_save(struct member *member) {
     struct salvage_state *own = &member->overrides->salvage;
     const struct overrides *set = member_overrides_latest(member);
     if (member->next.phase != MEMBER_JOINS || set->version == 0 || member->state.map == NULL ||
-        member->state.map->slots_owned == 0 || member->plan.features < FEATURES_AGING) {
+        member->state.map->slots_owned == 0) {
         return;
     }
     member_salvage_load(member);
@@ -374,8 +373,7 @@ struct overrides member_salvage_preview(const struct member *member) {
                                     .notes = &notes,
                                     .ancestry = ancestry_of(&notes, &own->group)};
     struct overrides set = overrides_copy(sets.current);
-    if (!sets.ancestry.is_ancestor || own->set.version <= sets.ancestry.salvaged ||
-        own->has_warned) {
+    if (!sets.ancestry.is_ancestor || own->set.version <= sets.ancestry.salvaged) {
         return set;
     }
     struct buffer batch = BUFFER_EMPTY;
@@ -418,12 +416,8 @@ static void offer(struct member *member, const struct member_node *leader) {
     overrides_write(&own->set, &body);
     if (leader == member_self(member)) {
         member_salvage_received(member, buffer_span(&body));
-    } else if (leader->features.known >= FEATURES_AGING) {
+    } else {
         member_overrides_send(member, leader, OVERRIDES_SALVAGE, buffer_span(&body));
-    } else if (!own->has_warned && leader->has_current_features) {
-        own->has_warned = true;
-        member->overrides->view.serial++;
-        report_missing(member);
     }
     buffer_free(&body);
 }

@@ -30,8 +30,8 @@
  *  8. Two exceptions to 2 keep a user deleted, which is the safe side. After EXTENT_NO_LARGER, a
  *     retry repeats a salvaged deletion that the operator has reset. Deletions that follow an
  *     earlier salvage and reach only EXTENT_DELETIONS count as the new group's own.
- *  9. A returning node keeps the missed changes in effect until the leader has considered them, or
- *     is known to be too old for that. Other changes apply as usual. This needs the new group's
+ *  9. A returning node keeps the missed changes in effect until the leader has considered them.
+ *     Other changes apply as usual. This needs the new group's
  *     notes, from the state or from a briefing since startup.
  *
  * NOTE_FORK: the first 8 bytes of the old group's ID, and the version.
@@ -56,7 +56,6 @@ struct member;
 
 struct salvage_state {
     bool is_loaded;       /* the files have been read since startup */
-    bool has_warned;      /* that the leader's version cannot salvage */
     struct raft_id group; /* that the node has left */
     struct overrides set; /* of that group; version 0: nothing is pending */
     uint64_t offer_due_ms;

@@ -4,7 +4,6 @@
 #include "core/cluster/map/map_databases.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
-#include "core/store/features.h"
 
 static_assert(sizeof(struct unsafe_scripts) <= RAFT_MESSAGE_BODY_BYTES_MAX,
               "a table is one message");
@@ -52,8 +51,7 @@ void member_scripts_exchange(struct member *member, struct unsafe_scripts *local
 static void send_to(struct member *member, struct member_node *node, bool is_forced) {
     const struct unsafe_scripts *table = &member->scripts->table;
     struct member_scripts_sent *sent = node->scripts_sent;
-    if (node == member_self(member) || !member_reaches(node) || !node->is_heard ||
-        node->features.known < FEATURES_SHARDING) {
+    if (node == member_self(member) || !member_reaches(node) || !node->is_heard) {
         sent->repeat_ms = 0;
         return;
     }

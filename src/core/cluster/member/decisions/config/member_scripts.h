@@ -4,8 +4,7 @@
  *             <-- its table ----
  *
  * A table is sent when its version changes, and repeated every MEMBER_SCRIPTS_REPEAT_MS. An empty
- * table is not sent. Only nodes that know FEATURES_SHARDING take part, and the cluster's agreed
- * feature level does not change.
+ * table is not sent.
  */
 #ifndef TARN_MEMBER_MEMBER_SCRIPTS_H
 #define TARN_MEMBER_MEMBER_SCRIPTS_H

@@ -6,7 +6,6 @@
 #include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
-#include "core/store/features.h"
 
 /* Heartbeats between two repeated hellos. */
 #define REPEAT_BEATS 10
@@ -231,7 +230,7 @@ static void watch_branch(struct member *member) {
 
 /* Handles a leader that restored voters have elected. The node yields only if it has been part of
  * no working cluster since startup. With several shards, all copies of one could yield, and none
- * could then be elected. A leader of an earlier version has no timeline. A node that does not yield
+ * could then be elected. A node that does not yield
  * is fenced. Returns true if this node has yielded. */
 static bool settle_contradiction(struct member *member, const struct raft_status *status) {
     struct member_identity *identity = member->identity;
@@ -472,9 +471,7 @@ void member_identity_forget(struct member *member) {
     const bool leaves_branch = trunk.position != 0 && trunk.position == member->file.outdated_index;
     for (size_t i = 0; i < member->node_count; i++) {
         struct member_node *node = &member->nodes[i];
-        /* Earlier versions are exempt, because they cannot answer a request for a hello. */
-        const bool is_suspect = leaves_branch && node->identity->has_same_history &&
-                                node->features.known >= FEATURES_AGING;
+        const bool is_suspect = leaves_branch && node->identity->has_same_history;
         *node->identity = (struct identity_peer){.is_suspect = is_suspect};
         node->has_diverged = is_suspect;
     }

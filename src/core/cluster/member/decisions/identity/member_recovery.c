@@ -7,7 +7,6 @@
 #include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
-#include "core/store/features.h"
 
 /* Heartbeats between two reports. */
 #define REPORT_BEATS 10
@@ -69,13 +68,9 @@ static bool report_read(struct span bytes, struct report *report) {
            fields.rest.length <= MAP_NODES_MAX * ENTRY_BYTES;
 }
 
-/* Sends the bytes as a MEMBER_RECOVERY message, unless the target's version is too old. */
+/* Sends the bytes as a MEMBER_RECOVERY message. */
 static void send_bytes(struct member *member, const struct raft_id *target, struct span bytes) {
-    const struct member_node *node = member_node_find(member, target);
-    if (node != NULL && node->features.known >= FEATURES_AGING) {
-        member_send(member, target,
-                    &(struct member_message){.kind = MEMBER_RECOVERY, .bytes = bytes});
-    }
+    member_send(member, target, &(struct member_message){.kind = MEMBER_RECOVERY, .bytes = bytes});
 }
 
 /* Whether the node is this one, or its last message was of this node's group. */

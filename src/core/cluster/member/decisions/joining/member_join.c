@@ -12,6 +12,7 @@
 #include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
+#include "core/store/features.h"
 
 #include <stdio.h>
 
@@ -396,17 +397,12 @@ static void adopt_received(struct member *member, const struct member_node *node
         return;
     }
     ask->forwarded_ms = member->now_ms;
-    /* Nodes that know none could not read them in the entry. With shared configuration, the level
-     * may rise before the entry is applied. */
-    struct member_features own = member_features(member);
     struct buffer rest = BUFFER_EMPTY;
-    bool has_features = own.known_by_group != 0 &&
-                        (own.used != 0 || node->features.used != 0 || member->plan.shares_config);
     struct member_entry entry = {.kind = MEMBER_ENTRY_ADOPT,
                                  .group = adopt->group,
                                  .merge = adopt->merge,
                                  .map = member_rejoin(member, adopt, &rest),
-                                 .features = has_features ? node->features.known_by_group : 0,
+                                 .features = node->features.known_by_group,
                                  .nodes = member_state_nodes(&member->state)};
     struct buffer bytes = BUFFER_EMPTY;
     member_entry_write(&entry, &bytes);
@@ -612,6 +608,9 @@ static const char *meet_refusal(const struct member *member, const struct member
     /* The node may have been restarted with more databases since its last hello. */
     if (node->is_greeted && member_databases_clash(member, node)) {
         return MEMBER_DATABASES_CLASH;
+    }
+    if (node->features.known < FEATURES_OLDEST) {
+        return "ERR The other node " OUTDATED_VERSION_TEXT ". " OUTDATED_VERSION_ADVICE;
     }
     return member_features_clash(member, node) ? MEMBER_FEATURES_CLASH
                                                : member_rejoin_refusal(member, meet);

@@ -1,6 +1,6 @@
 /* Whose data stays when a cluster that CLUSTER OVERRIDE gave up comes back:
  * core/cluster/map/map_rejoin.h. The node that is asked decides it, and puts only the outcome into
- * the log. So nodes of version 0.1.0, which know no difference, apply the same. */
+ * the log. */
 #include "core/cluster/map/map_rejoin.h"
 
 #include "core/cluster/member/common/member_core.h"

@@ -2,7 +2,6 @@
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
-#include "core/store/features.h"
 
 #include <stdio.h>
 
@@ -17,14 +16,11 @@
 #define ABSENCE_WISHES 12
 #define ABSENCE_BEATS 20 /* between two proposals of that */
 
-bool member_may_move(const struct member *member) {
-    return member->state.features >= FEATURES_MOVES;
-}
-
 /* ---- who is known ---- */
 
 bool member_is_known_by_all(const struct member *member, const struct member_node *node) {
-    return member->leads_since_ms != 0 && member_may_move(member) &&
+    /* A node that is alone would still count as known when it begins to join a cluster. */
+    return member->leads_since_ms != 0 && member->state.map->nodes_count > 1 &&
            node->survey->surveyed == member->moves->surveys &&
            node->survey->joined_index <= member->moves->index_of_all;
 }

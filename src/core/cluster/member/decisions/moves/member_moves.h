@@ -17,8 +17,6 @@ struct survey_peer {
     uint64_t present_ms;   /* it was last heard to serve, or to load */
 };
 
-/* The group has agreed on the level that moves of slots need. */
-bool member_may_move(const struct member *member);
 /* On the leader: every node that has not failed has that one in its map. */
 bool member_is_known_by_all(const struct member *member, const struct member_node *node);
 /* The leader says so of this node. */

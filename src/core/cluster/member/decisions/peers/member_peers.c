@@ -4,7 +4,6 @@
 #include "core/cluster/map/map_peers.h"
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
-#include "core/store/features.h"
 
 /* Heartbeats between two checks for entries that led to the wrong node. */
 #define RECHECK_BEATS 60
@@ -103,7 +102,7 @@ const struct peer_contact *member_peers_contact_at(const struct member *member,
 void member_peers_query(struct member *member, const struct listed_peer *peer,
                         struct raft_id cluster) {
     const struct member_node *node = member_peers_node_at(member, peer);
-    if (node != NULL && node->features.known >= FEATURES_PEERS) {
+    if (node != NULL) {
         struct member_message message = {.kind = MEMBER_PEER_QUERY,
                                          .peering = member_peers_describe(member, &peer->id)};
         message.peering.cluster = cluster;
@@ -183,8 +182,7 @@ static enum peer_condition condition_of(const struct member *member) {
             return member_peers_state(member) == MEMBER_PEERS_WAITING ? PEER_JOINING
                                                                       : PEER_LEADERLESS;
         }
-        return member_features(member).known_by_group < FEATURES_PEERS ? PEER_OUTDATED
-                                                                       : PEER_MEMBER;
+        return PEER_MEMBER;
     }
     if (map_marks_removal(map)) {
         return PEER_REMOVED;

@@ -7,11 +7,11 @@
  *
  * A cluster without the note counts as established, as do those of earlier versions.
  */
+#include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
 #include "core/cluster/member/formats/member_notes.h"
 #include "core/cluster/member/group/member_group.h"
-#include "core/store/features.h"
 
 /* Permanent. A note can only rise. */
 enum standing { PROVISIONAL = 1, SUPERSEDED = 2, ESTABLISHED = 3 };
@@ -51,7 +51,7 @@ static bool has_rival_cluster(const struct member *member, const struct listed_p
         (node->group_nodes == 1 && map->nodes_count > 1 && map->slots_owned == SLOTS)) {
         return false;
     }
-    if (node->features.known < FEATURES_PEERS) {
+    if (member_is_outdated(member, node)) { /* It sends no status. */
         return node->group_nodes > 1;
     }
     const struct peer_contact *contact = member_peers_contact_at(member, peer);

@@ -2,7 +2,6 @@
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
 #include "core/cluster/member/group/member_group.h"
-#include "core/store/features.h"
 
 /* Ends a proposal. A change that is still needed is planned again. */
 static void propose_done(struct member *member, uint64_t ticket, const char *error) {
@@ -11,11 +10,9 @@ static void propose_done(struct member *member, uint64_t ticket, const char *err
     member->peers->is_proposed = false;
 }
 
-/* Takes over the changes and proposes them, or first the feature level that they need. */
-static void propose(struct member *member, struct buffer *changes, uint16_t level) {
-    if (member->state.features < level) {
-        member_features_propose(member, level);
-    } else if (!member->peers->is_proposed) {
+/* Takes over the changes and proposes them. */
+static void propose(struct member *member, struct buffer *changes) {
+    if (!member->peers->is_proposed) {
         member->peers->is_proposed = true;
         member_propose_changes(member, changes, propose_done, 0);
     }
@@ -56,7 +53,7 @@ bool peers_upkeep_admit(struct member *member, struct member_node *node) {
         !has_undecided_predecessor(member, &newcomer, node->contact->first_asked_ms)) {
         struct buffer changes = BUFFER_EMPTY;
         map_peers_admit(map, &newcomer, query->site, &changes);
-        propose(member, &changes, is_standby ? FEATURES_SITES : FEATURES_PEERS);
+        propose(member, &changes);
     }
     return true;
 }
@@ -81,5 +78,5 @@ void peers_upkeep_beat(struct member *member) {
     own.is_released = stored->is_released;
     struct buffer changes = BUFFER_EMPTY;
     map_peers_relist(map, me, own, &changes);
-    propose(member, &changes, FEATURES_PEERS);
+    propose(member, &changes);
 }

@@ -1,5 +1,6 @@
 #include "base/hash/hash.h"
 #include "core/cluster/map/map_peers.h"
+#include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/peers/member_peers.h"
 #include "core/cluster/member/group/member_group.h"
@@ -93,7 +94,7 @@ static struct survey survey_peers(const struct member *member) {
 }
 
 /* Returns a linked node whose hello shows a cluster, or NULL. This finds members that send no
- * status: those of earlier versions, and those that dial this node without being on its list. */
+ * status: outdated ones, and those that dial this node without being on its list. */
 static const struct member_node *linked_member(const struct member *member) {
     for (size_t i = 1; i < member->node_count; i++) {
         const struct member_node *node = &member->nodes[i];
@@ -108,8 +109,9 @@ static const struct member_node *linked_member(const struct member *member) {
 /* Explains why the entry has given no usable status. */
 static void wait_for_silent(struct member *member, const struct listed_peer *peer) {
     const struct member_node *node = member_peers_node_at(member, peer);
-    if (node != NULL && node->features.known < FEATURES_PEERS) {
-        wait_for(member, "peer %s to be upgraded: its version lacks cluster-peers", peer->text);
+    if (node != NULL && member_is_outdated(member, node)) {
+        wait_for(member, "peer %s, which " OUTDATED_VERSION_TEXT ". " OUTDATED_VERSION_ADVICE,
+                 peer->text);
     } else if (node != NULL && member_peers_is_stranger(member, node)) {
         wait_for(member,
                  "peer %s. The node at its address has other cluster-peers, which list neither "
@@ -226,10 +228,6 @@ static const char *objection_of(const struct member *member, size_t position) {
 static void add_peers(struct member *member, struct map_listing own) {
     ASSERT(member->replication.is_empty);
     ASSERT(map_is_vacant(member->state.map));
-    if (member->state.features < FEATURES_PEERS) {
-        member_features_propose(member, FEATURES_PEERS);
-        return;
-    }
     struct buffer changes = BUFFER_EMPTY;
     own.is_spare = true;
     own.is_initial = true;

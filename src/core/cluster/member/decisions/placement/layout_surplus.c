@@ -4,7 +4,7 @@
  * members, so the loss of a zone with two of them stops the shard.
  *
  *   spare -> placed      [layout_note_stand_in()]     only the leader knows that it is a stand-in
- *         -> recorded    [layout_record_stand_ins()]  once every node is known to support that
+ *         -> recorded    [layout_record_stand_ins()]  the topology says so
  *         -> out of sync [planner_release_next()]     member_sync.c waits for the other members
  *         -> spare       [planner_release_next()]     the node deletes its copy
  */
@@ -35,14 +35,12 @@ bool layout_record_stand_ins(const struct layout *layout) {
             continue;
         }
         memcpy(planner->unrecorded[kept++], map->nodes[node].id, MAP_ID_BYTES);
-        if (layout->view->may_record) {
-            struct map_listing listing = map->nodes[node].listing;
-            listing.is_stand_in = true;
-            map_peers_relist(map, node, listing, layout->changes);
-            char id[MAP_ID_TEXT_BYTES];
-            buffer_format(layout->note, "%sNode %s is a stand-in until the missing member returns.",
-                          kept == 1 ? "" : " ", map_id_format(id, map->nodes[node].id));
-        }
+        struct map_listing listing = map->nodes[node].listing;
+        listing.is_stand_in = true;
+        map_peers_relist(map, node, listing, layout->changes);
+        char id[MAP_ID_TEXT_BYTES];
+        buffer_format(layout->note, "%sNode %s is a stand-in until the missing member returns.",
+                      kept == 1 ? "" : " ", map_id_format(id, map->nodes[node].id));
     }
     planner->unrecorded_count = kept;
     return layout->changes->length > 0;

@@ -6,7 +6,6 @@
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/safety/shard_safety.h"
-#include "core/store/features.h"
 
 /* Spares wait this long for the rest of their list, which allows a better spread over zones. */
 #define GATHER_MS 10000
@@ -161,7 +160,7 @@ static bool is_working(struct member *member, uint16_t place) {
            (node->pulse.flags & (MEMBER_PULSE_WAITS | MEMBER_PULSE_LOADING)) == 0;
 }
 
-/* Describes all nodes. An earlier version does not announce its barrier, so this node's applies. */
+/* Describes all nodes. For one that has not announced its barrier, this node's applies. */
 static struct planner_view observe(struct member *member, struct planner_node *nodes) {
     const struct map *map = member->state.map;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
@@ -185,14 +184,11 @@ static struct planner_view observe(struct member *member, struct planner_node *n
         };
     }
     return (struct planner_view){.map = map,
-                                 .may_record = member->state.features >= FEATURES_REPAIRS,
                                  .nodes = nodes,
                                  .now_ms = member->now_ms,
                                  .donor = MAP_NOBODY,
                                  .min_replicas = member->plan.settings.min_replicas,
-                                 .evens_out = member_balance_is_auto(member),
-                                 .may_swap =
-                                     member_features(member).known_by_group >= FEATURES_AGING};
+                                 .evens_out = member_balance_is_auto(member)};
 }
 
 /* ---- planning ---- */
@@ -293,10 +289,6 @@ static void lead(struct member *member) {
     }
     if (changes.length > 0) {
         member_lead_changes(member, &changes);
-    } else if (member->placement->planner.unrecorded_count > 0) {
-        /* This feature level keeps earlier versions out of the cluster, so the leader proposes it
-         * only when a stand-in must be recorded. */
-        member_features_propose(member, FEATURES_REPAIRS);
     }
 }
 
@@ -339,8 +331,7 @@ void member_placement_beat(struct member *member) {
         member->placement->grown_ms = member->now_ms;
     }
     member->placement->known_nodes = map->nodes_count;
-    if (member->state.features < FEATURES_PEERS || member->leads_since_ms == 0 ||
-        member->log == NULL) {
+    if (member->leads_since_ms == 0 || member->log == NULL) {
         member->placement->planner.spare_since_ms = 0;
         return;
     }

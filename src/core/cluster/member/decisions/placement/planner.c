@@ -108,7 +108,7 @@ static void separate_with_spare(struct layout *layout) {
         move.node = layout_separating_spare(layout, shard);
         move.primary = map->shards[shard].primary;
     }
-    if (move.node == MAP_NOBODY || !layout->view->may_swap || !layout_is_calm(layout)) {
+    if (move.node == MAP_NOBODY || !layout_is_calm(layout)) {
         planner->spare_since_ms = 0;
     } else if (planner->spare_since_ms == 0) {
         planner->spare_since_ms = layout->view->now_ms;
@@ -160,7 +160,7 @@ static void separate(struct layout *layout) {
     const struct planner_view *view = layout->view;
     struct planner *planner = layout->planner;
     layout_enter_site(layout, layout->map->sites.home);
-    if (!view->may_swap || planner->calm_since_ms == 0 || !layout_is_calm(layout)) {
+    if (planner->calm_since_ms == 0 || !layout_is_calm(layout)) {
         const struct headcount count = layout_count(layout, view->donor);
         planner->has_swapped |= planner->cost_before != 0 && count.members < count.wanted;
         planner->calm_since_ms = view->now_ms;
@@ -267,8 +267,7 @@ static enum planner_prospect foresee(struct planner *planner, const struct plann
         return foresee_replica(layout);
     }
     struct planner_move moves[2];
-    return view->may_swap && layout_is_calm(&layout) &&
-                   layout_spread(&layout, view->donor, moves) == 2
+    return layout_is_calm(&layout) && layout_spread(&layout, view->donor, moves) == 2
                ? PLANNER_SWAPS
                : PLANNER_STAYS;
 }

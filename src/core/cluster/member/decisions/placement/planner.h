@@ -58,8 +58,6 @@ struct planner_view {
     uint16_t donor;        /* the shard whose primary is planning; MAP_NOBODY for the leader */
     uint16_t min_replicas; /* this node's min-replicas-to-write, which all nodes should share */
     bool evens_out;        /* cluster-rebalance auto */
-    bool may_swap;         /* every node's version can finish a swap */
-    bool may_record;       /* the cluster uses FEATURES_REPAIRS */
     bool holds_swap;       /* the shard's nodes have not had their notice: planner_forecast */
     bool expects_more;     /* further peers are about to join */
     bool has_voters;       /* enough nodes vote to survive the loss of one */

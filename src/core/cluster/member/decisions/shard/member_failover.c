@@ -5,7 +5,6 @@
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/safety/fitness.h"
-#include "core/store/features.h"
 
 /* How an election goes:
  *
@@ -299,7 +298,6 @@ static bool leaves_reserves(struct member *member, const struct election *electi
         staying += stays_in_sync(member, election, i);
     }
     return staying < shard->quorum && staying < election->members && shard->slots > 0 &&
-           member_features(member).known_by_group >= FEATURES_LINKS &&
            (shard->quorum > 2 ||
             has_reported(member, election, member_node_at(member, shard->primary)));
 }
@@ -321,15 +319,11 @@ static void put_members(struct member *member, const struct election *election,
     }
 }
 
-/* Proposes the result of the election. Reserves need the group's agreement on their level first. */
+/* Proposes the result of the election. */
 static void decide(struct member *member, const struct election *election) {
     ASSERT(member->leads_since_ms != 0);
     ASSERT(is_of_set(election, election->best));
     ASSERT(has_reported(member, election, member_node_at(member, election->best)));
-    if (member->state.features < FEATURES_LINKS && leaves_reserves(member, election)) {
-        member_features_propose(member, FEATURES_LINKS);
-        return;
-    }
     struct map_change *change = memory_alloc_zeroed(sizeof(*change));
     struct buffer changes = BUFFER_EMPTY;
     uint16_t was = election->map->shards[election->shard].primary;
@@ -422,13 +416,12 @@ static bool await_members(struct member *member, const struct election *election
 
 /* Returns a possible candidate that is loading data which the best one lacks, or NULL. This matters
  * only if the best one has no synced WAL: after a restart it is ready first, but with an old
- * snapshot or with nothing. Older versions have no watermark even with a WAL. */
+ * snapshot or with nothing. */
 static const struct member_node *find_loading_copy(struct member *member,
                                                    const struct election *election) {
     const struct member_node *best = member_node_at(member, election->best);
-    const bool is_older = best != member_self(member) && best->features.known < FEATURES_AGING;
     const bool is_empty = best->pulse.history_epoch == 0;
-    if (best->pulse.watermark.position != 0 || (!is_empty && is_older)) {
+    if (best->pulse.watermark.position != 0) {
         return NULL;
     }
     MAP_FOR_SHARD(election->map, election->shard, i) {

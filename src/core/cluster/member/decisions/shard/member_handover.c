@@ -327,11 +327,9 @@ void member_fail_over_begin(struct member *member, uint64_t ticket, enum member_
     }
 }
 
-/* A disk that was in trouble is trusted again after a while. Version 0.1.0 does not tell of its
- * disk, and is in no group that uses later features. */
+/* A disk that was in trouble is trusted again after a while. */
 static bool is_trusted(const struct member *member, const struct member_node *node) {
-    bool tells = node->features.known != 0 || member->state.features != 0;
-    return tells && member_disk_of(node) == MEMBER_DISK_WRITES &&
+    return member_disk_of(node) == MEMBER_DISK_WRITES &&
            (node->mate->trouble_ms == 0 ||
             member->now_ms - node->mate->trouble_ms >= DISK_TRUSTED_MS);
 }
@@ -488,14 +486,9 @@ static bool switchover_settle(struct member *member) {
 
 /* ---- before the node stops ---- */
 
-/* The others may need this vote: member_voters.c. A leader of version 0.1.0 spares nobody: it
- * replaces voters that have failed, and lets one of two go once the other one votes alone. */
+/* The others may need this vote: member_voters.c. */
 static bool is_needed(const struct member *member) {
-    struct raft_id id = member_leader(member);
-    const struct member_node *leader = member_node_find(member, &id);
-    bool can_spare = leader == NULL || leader->features.known != 0;
-    bool is_spared = can_spare ? member->handover->is_spared : member_has_votes_without(member);
-    return member_votes_with(member) > 0 && !is_spared;
+    return member_votes_with(member) > 0 && !member->handover->is_spared;
 }
 
 /* Passes this node's leadership and vote on before shutdown. In a cluster of two nodes, the other

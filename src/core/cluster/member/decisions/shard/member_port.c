@@ -19,7 +19,6 @@
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/safety/fitness.h"
-#include "core/store/features.h"
 
 #define CHECK_PERIOD_MS UINT64_C(30000) /* unless an entry node doubts the port earlier */
 #define STEP_MS_MIN 1000
@@ -98,7 +97,7 @@ static bool is_eligible(enum port_party party, struct member *member, uint16_t p
     const struct map *map = member->state.map;
     const struct member_node *node = member_node_at(member, place);
     if (node == member_self(member) || !member_reaches(node) || map->nodes[place].has_failed ||
-        node->features.known < FEATURES_AGING || !map_same_site(map, place, member_me(member))) {
+        !map_same_site(map, place, member_me(member))) {
         return false;
     }
     if (party == PARTY_SUCCESSOR) {

@@ -108,7 +108,7 @@ static void role_fill(const struct member *member, struct member_role *role) {
     role->has_sites = map_has_standby(map);
     role->is_remote = map_is_remote(map, member_me(member));
     role->quorum = shard->quorum;
-    role->is_known = member_may_move(member) && member_is_known(member);
+    role->is_known = member_is_known(member);
     if (member->role == MEMBER_REPLICA) {
         const struct map_node *source = &map->nodes[map_source_of(map, member_me(member))];
         memcpy(role->primary.bytes, source->id, MAP_ID_BYTES);

@@ -1,7 +1,6 @@
 #include "core/cluster/member/bus/member_links.h"
 #include "core/cluster/member/common/member_core.h"
 #include "core/cluster/member/decisions/shard/member_shard.h"
-#include "core/store/features.h"
 
 #define ASK_MS 100
 
@@ -66,14 +65,6 @@ static const char *refusal(struct member *member, uint16_t primary) {
     if (member->map->nodes[primary].has_failed) {
         return "NOGOODSLAVE The primary has failed, and no replica could be promoted "
                "automatically. Send CLUSTER FAILOVER FORCE to a replica";
-    }
-    struct raft_id id;
-    memcpy(id.bytes, member->map->nodes[primary].id, MAP_ID_BYTES);
-    const struct member_node *node = member_node_find(member, &id);
-    if (node != NULL && !raft_id_equal(&id, &member->file.id) && node->is_greeted &&
-        node->features.known < FEATURES_ONE_SERVER) {
-        return "ERR The primary runs an older version of Tarn. Send CLUSTER FAILOVER to a replica "
-               "instead";
     }
     return NULL;
 }

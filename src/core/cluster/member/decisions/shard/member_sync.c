@@ -8,7 +8,6 @@
 #include "core/cluster/member/group/member_group.h"
 #include "core/cluster/member/observation/member_lag.h"
 #include "core/cluster/member/observation/member_observation.h"
-#include "core/store/features.h"
 
 /* What a primary knows of its replicas in this epoch. */
 void member_sync_forget(struct member *member) {
@@ -231,17 +230,12 @@ static bool is_dispensable(struct member *member, const struct member_node *leav
 }
 
 /* Writes the changes by which the leaving members leave. If the `staying` members are too few to
- * confirm a write, the others become reserves, once the group has agreed on the level for that.
+ * confirm a write, the others become reserves.
  * Otherwise a leaver can no longer be elected, so only dispensable members leave. */
 static void put_leavers(struct member *member, uint32_t staying, struct buffer *changes) {
     const struct map *map = member->state.map;
     const struct map_shard *shard = member_shard(member);
-    bool are_reserves = staying < shard->quorum && shard->slots > 0 &&
-                        member_features(member).known_by_group >= FEATURES_LINKS;
-    if (are_reserves && member->state.features < FEATURES_LINKS) {
-        member_features_propose(member, FEATURES_LINKS);
-        return;
-    }
+    bool are_reserves = staying < shard->quorum && shard->slots > 0;
     MEMBER_FOR_MATES(member, i) {
         const struct member_node *node = member_node_at(member, i);
         if (map->nodes[i].is_in_sync && node->mate->is_leaving &&

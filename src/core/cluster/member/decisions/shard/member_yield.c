@@ -2,7 +2,6 @@
 #include "core/cluster/member/decisions/shard/member_shard.h"
 #include "core/cluster/member/decisions/voters/member_voters.h"
 #include "core/cluster/member/observation/member_observation.h"
-#include "core/store/features.h"
 
 /* A primary yields when its replicas live, but their replication links to it are broken:
  *
@@ -83,12 +82,9 @@ static bool others_could_serve(struct member *member) {
            reports >= member_reports_needed(shard, members);
 }
 
-/* A leader of an earlier version would elect this primary again. */
-static bool leader_understands(const struct member *member) {
-    struct raft_id id = member_leader(member);
-    const struct member_node *leader = member_node_find(member, &id);
-    return member->plan.features >= FEATURES_LINKS && leader != NULL &&
-           (leader == member_self(member) || leader->features.known >= FEATURES_LINKS);
+static bool knows_leader(const struct member *member) {
+    const struct raft_id id = member_leader(member);
+    return member_node_find(member, &id) != NULL;
 }
 
 static uint64_t patience_ms(const struct member *member) {
@@ -110,7 +106,7 @@ static void give_up_epoch(struct member *member) {
 static bool is_replaceable(struct member *member) {
     return member_shard(member)->slots > 0 && others_could_serve(member) &&
            member_has_votes_without(member) && member->state.merge.number == 0 &&
-           (member_is_saving(member) || leader_understands(member)) &&
+           (member_is_saving(member) || knows_leader(member)) &&
            member->now_ms >= member->yield->until_ms;
 }
 
@@ -174,7 +170,7 @@ bool member_yield_settle(struct member *member) {
     if (state->lacks_ms == 0 || state->lacks_ms < member->woke_ms) {
         state->lacks_ms = member->now_ms;
     }
-    if (member->now_ms - state->lacks_ms < patience_ms(member) || !leader_understands(member) ||
+    if (member->now_ms - state->lacks_ms < patience_ms(member) || !knows_leader(member) ||
         !member_hears_voters(member) || member->handover->hand.is_active ||
         member->state.merge.number != 0) {
         return false;

@@ -7,7 +7,6 @@
 #include "core/cluster/member/observation/member_lag.h"
 #include "core/cluster/member/observation/member_observation.h"
 #include "core/cluster/member/safety/shard_safety.h"
-#include "core/store/features.h"
 
 #include <stdio.h>
 
@@ -181,10 +180,6 @@ static void propose_name(struct member *member, uint16_t me) {
     const char *name = member->plan.settings.site;
     if (name[0] == '\0' || strcmp(name, map->sites.names[map->nodes[me].site]) == 0 ||
         member->now_ms < member->sites->name_due_ms) {
-        return;
-    }
-    if (member->state.features < FEATURES_SITES) {
-        member_features_propose(member, FEATURES_SITES);
         return;
     }
     const char *objection =
