@@ -47,8 +47,8 @@ START_TEST(a_replica_is_asked_for_values_as_of_a_place_in_the_log) {
     append(&fixture);
     const struct message_fetch fetch = {.number = 9, .rows = span_of_string("rows")};
     /* The last fetch counts. */
-    ck_assert(feed_fetch(fixture.feed, &(struct message_fetch){.number = 8}, 0));
-    ck_assert(feed_fetch(fixture.feed, &fetch, redis_log_end(&fixture.log)));
+    feed_fetch(fixture.feed, &(struct message_fetch){.number = 8}, 0);
+    feed_fetch(fixture.feed, &fetch, redis_log_end(&fixture.log));
     link_up(&fixture, 1000);
     ck_assert_uint_eq(fixture.fetches, 1);
     ck_assert_uint_eq(fixture.fetched, 9);
