@@ -125,8 +125,13 @@ class Browser:
         self.call("Emulation.setDeviceMetricsOverride", width=width, height=800, deviceScaleFactor=1, mobile=False)
         self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
 
-    def screenshot(self, path: str) -> None:
+    def screenshot(self, path: str, selector: str = "") -> None:
+        """Saves the whole page, or only the strip that has the selected elements."""
         size = self.call("Page.getLayoutMetrics")["cssContentSize"]
+        if selector:
+            edges = self.evaluate(f"""[...document.querySelectorAll({json.dumps(selector)})]
+                .flatMap((one) => [one.offsetTop, one.offsetTop + one.offsetHeight])""")
+            size.update(y=min(edges), height=max(edges) - min(edges))
         image = self.call("Page.captureScreenshot", captureBeyondViewport=True, optimizeForSpeed=True,
                           clip={**size, "scale": 1})
         with open(path, "wb") as file:

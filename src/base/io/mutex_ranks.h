@@ -57,6 +57,7 @@
     ROW(FEATURES,        "the format levels that replicas and cluster members can read")           \
     ROW(INDEX_CATALOG,   "the definitions of search indexes")                                      \
     ROW(SCRIPTS,         "the script cache")                                                       \
+    ROW(LONG_RUNS,       "the descriptions of the scripts that are running long")                  \
     ROW(SCRIPT_EVIDENCE, "the table of the scripts that are unsafe to shard")                      \
     ROW(WATCHDOG,        "the timers and the exit code of the shutdown watchdog")                  \
     ROW(SCRIPT_WATCH,    "whether the thread that watches scripts has to end")                     \

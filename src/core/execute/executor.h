@@ -149,16 +149,23 @@ void executor_count_failure(struct executor *executor, struct command_statistics
 int64_t executor_count_duration(struct executor *executor, struct command_statistics *statistics,
                                 const struct execution_timer *timer);
 
+/* Whether the run has replied with an error. */
+static inline bool executor_has_failed(const struct reply *reply,
+                                       const struct execution_timer *timer) {
+    return reply->buffer.length > timer->reply_at && reply->buffer.bytes[timer->reply_at] == '-' &&
+           !timer->ignores_error;
+}
+
 /* Answers the duration in microseconds if it was timed, else 0. */
 static inline int64_t executor_end(struct executor *executor, const struct command_entry *command,
                                    const struct reply *reply, const struct execution_timer *timer) {
     struct command_statistics *statistics = &executor->statistics[command->number];
-    statistics->calls++;
-    executor->commands_processed++;
-    if (UNLIKELY(reply->buffer.length > timer->reply_at &&
-                 reply->buffer.bytes[timer->reply_at] == '-' && !timer->ignores_error)) {
+    /* This test comes before any store, so the compiler can merge it with the caller's. */
+    if (UNLIKELY(executor_has_failed(reply, timer))) {
         executor_count_failure(executor, statistics, reply, timer->reply_at);
     }
+    statistics->calls++;
+    executor->commands_processed++;
     return LIKELY(timer->started_us == 0) ? 0
                                           : executor_count_duration(executor, statistics, timer);
 }

@@ -1,11 +1,15 @@
 #include "node/scripts/long_runs.h"
 
+#include "base/compare.h"
 #include "base/io/clock.h"
 #include "base/logger.h"
+#include "base/memory.h"
 #include "node/scripts/imported_scripts.h"
 #include "node/scripts/scripts.h"
 #include "node/transactions/participant.h"
 #include "node/worker/tick/busy.h"
+
+#include <stdio.h>
 
 /* A shutdown spares shorter scripts, because clients are served until its end. */
 #define SHUTDOWN_RUN_US_MIN 500000
@@ -27,10 +31,41 @@ static atomic_uint *state_of(const struct script_run *run) {
     return &run->worker->node->scripts->long_runs[run->worker->index];
 }
 
+/* Returns the text of the run's script, or an empty span for a function. */
+static struct span source_of(const struct script_run *run) {
+    unsigned char sha[SHA1_BYTES];
+    const struct compiled *compiled =
+        !run->is_function && script_parse_sha(span_of_string(run->name), sha)
+            ? machine_find(scripts_machine(run->worker), sha)
+            : NULL;
+    return compiled == NULL ? span_of("", 0)
+                            : span_of(compiled->script->source, compiled->script->length);
+}
+
+/* Publishes the description of the run. It is valid while the run's state is not LONG_RUN_NONE. */
+static void describe(const struct script_run *run) {
+    const struct span source = source_of(run);
+    struct long_run_copy copy = {
+        .began_us = run->began_us, .is_function = run->is_function, .source_length = source.length};
+    snprintf(copy.name, sizeof(copy.name), "%s", run->name);
+    memcpy(copy.source, source.bytes, SMALLER(source.length, sizeof(copy.source)));
+    snprintf(copy.address, sizeof(copy.address), "%s", run->connection->origin.peer);
+    client_identity_read(&copy.client, run->connection);
+
+    struct scripts *scripts = run->worker->node->scripts;
+    struct long_run_copy *fresh = memory_copy(&copy, sizeof(copy));
+    mutex_lock(&scripts->copies_mutex);
+    struct long_run_copy *old = scripts->copies[run->worker->index];
+    scripts->copies[run->worker->index] = fresh;
+    mutex_unlock(&scripts->copies_mutex);
+    memory_free(old);
+}
+
 /* Most runs end before the first look, and need neither a clock nor a state. */
 static void begin(struct script_run *run) {
     run->began_us = clock_monotonic_us();
     run->is_committed = participant_runs_commit(run->connection);
+    describe(run);
     atomic_store(state_of(run), run->has_written && !run->is_committed ? LONG_RUN_WRITES
                                 : run->is_function                     ? LONG_RUN_FUNCTION
                                                                        : LONG_RUN_SCRIPT);
@@ -129,6 +164,18 @@ bool long_runs_any(const struct node *node) {
         }
     }
     return false;
+}
+
+bool long_runs_copy(const struct node *node, uint32_t worker, struct long_run_copy *copy) {
+    struct scripts *scripts = node->scripts;
+    mutex_lock(&scripts->copies_mutex);
+    const unsigned state = atomic_load(&scripts->long_runs[worker]);
+    if (state != LONG_RUN_NONE) {
+        *copy = *scripts->copies[worker];
+        copy->is_killable = state != LONG_RUN_WRITES;
+    }
+    mutex_unlock(&scripts->copies_mutex);
+    return state != LONG_RUN_NONE;
 }
 
 void long_runs_kill(struct session *session, bool is_function) {

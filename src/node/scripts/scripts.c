@@ -1,5 +1,6 @@
 #include "node/scripts/scripts.h"
 
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "node/worker/admission/admission.h"
 #include "node/worker/admission/node_refusals.h"
@@ -12,6 +13,7 @@
 struct scripts *scripts_new(void) {
     struct scripts *scripts = memory_alloc_zeroed(sizeof(*scripts));
     script_store_init(&scripts->store);
+    mutex_init(&scripts->copies_mutex, MUTEX_LONG_RUNS);
     return scripts;
 }
 
@@ -21,7 +23,9 @@ void scripts_free(struct scripts *scripts) {
         if (scripts->machines[i] != NULL) {
             machine_free(scripts->machines[i]);
         }
+        memory_free(scripts->copies[i]);
     }
+    mutex_destroy(&scripts->copies_mutex);
     script_store_free(&scripts->store);
     memory_free(scripts);
 }

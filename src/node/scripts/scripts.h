@@ -16,6 +16,8 @@ struct scripts {
     struct script_run *busy;                       /* the one that is busy: long_runs.h; or NULL */
     const atomic_bool *must_end;                   /* set while a shutdown is overdue; or NULL */
     atomic_uint long_runs[KEYSPACE_STORES_MAX];    /* enum long_run, of each worker */
+    struct mutex copies_mutex;                     /* guards the next field */
+    struct long_run_copy *copies[KEYSPACE_STORES_MAX]; /* of each worker's last long run, or NULL */
 };
 
 struct scripts *scripts_new(void);

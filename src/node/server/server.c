@@ -49,6 +49,7 @@
 #include "node/worker/connection/budgets.h"
 #include "node/worker/connection/client_ids.h"
 #include "node/worker/connection/denial_log.h"
+#include "node/worker/connection/error_samples.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/slow_log.h"
 #include "node/worker/hot/hot_tracking.h"
@@ -169,6 +170,7 @@ static void node_init(struct server *server) {
     stop_init(&node->stop);
     quorum_init(&node->quorum, progress_of_quorum, node);
     slow_log_init(&node->slow_log);
+    node->error_samples = error_samples_new(node->worker_count);
     node->info_history = info_history_new();
     node->hot_keys = hot_keys_new(node->worker_count);
     node->compacting = compacting_new(node->keyspace);
@@ -272,6 +274,7 @@ void server_free(struct server *server) {
     scripts_free(server->node.scripts);
     features_free(&server->node.features);
     slow_log_free(&server->node.slow_log);
+    error_samples_free(server->node.error_samples);
     info_history_free(server->node.info_history);
     hot_tracking_free(&server->node);
     hot_keys_free(server->node.hot_keys);

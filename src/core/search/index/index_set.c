@@ -259,3 +259,15 @@ void search_indexes_count(const struct store *store, struct index_statistics *su
         search_index_count(set->indexes[i], sum);
     }
 }
+
+void search_indexes_visit(const struct store *store,
+                          void (*visit)(void *context, uint32_t database,
+                                        const struct search_index *index),
+                          void *context) {
+    const struct index_set *set = set_of(store);
+    for (size_t i = 0; set != NULL && i < set->count; i++) {
+        if (!set->indexes[i]->is_spare) {
+            visit(context, set->indexes[i]->database, set->indexes[i]);
+        }
+    }
+}

@@ -88,6 +88,11 @@ struct index_statistics {
 void search_index_count(const struct search_index *index, struct index_statistics *sum);
 /* The same for all indexes of the store. */
 void search_indexes_count(const struct store *store, struct index_statistics *sum);
+/* Calls `visit` for each index of the store that search_index_find() can return. */
+void search_indexes_visit(const struct store *store,
+                          void (*visit)(void *context, uint32_t database,
+                                        const struct search_index *index),
+                          void *context);
 
 /* A longer key is truncated in struct index_failure. */
 #define INDEX_FAILURE_KEY_BYTES_MAX 1024

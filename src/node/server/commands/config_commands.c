@@ -18,6 +18,7 @@
 #include "node/server/server_users.h"
 #include "node/worker/access/startup_logins.h"
 #include "node/worker/connection/denial_log.h"
+#include "node/worker/connection/error_samples.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/slots/slot_load.h"
 #include "node/worker/tick/tick.h"
@@ -243,6 +244,7 @@ static void pending_command(struct session *session) {
 /* Resets the worker's statistics for CONFIG RESETSTAT. */
 static void reset_worker(struct worker *worker) {
     executor_reset_statistics(&worker->executor);
+    error_samples_clear(worker);
     forward_tally_reset(worker);
     worker_store(worker)->statistics = (struct store_statistics){0};
     if (worker_store(worker)->compression != NULL) {

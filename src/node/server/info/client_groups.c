@@ -4,7 +4,6 @@
 #include "base/hash/hash.h"
 #include "base/memory.h"
 #include "base/units.h"
-#include "core/access/user.h"
 #include "node/server/info/moving_rate.h"
 #include "node/worker/connection/connection_control.h"
 #include "node/worker/state/connection.h"
@@ -21,12 +20,17 @@ struct client_bucket {
     uint16_t rows[BUCKET_ROWS]; /* indexes */
 };
 
+static bool has_command(const struct client_group *group) {
+    return group->last_command != NULL || group->sent_unknown;
+}
+
 /* Adds the amounts of `source`. The last command is that of the side with busier connections. */
 static void add_amounts(struct client_group *target, const struct client_group *source) {
     const bool is_busier = source->commands_per_second * (double)target->connections >
                            target->commands_per_second * (double)source->connections;
-    if (source->last_command != NULL && (is_busier || target->last_command == NULL)) {
+    if (has_command(source) && (is_busier || !has_command(target))) {
         target->last_command = source->last_command;
+        target->sent_unknown = source->sent_unknown;
     }
     target->commands_per_second += source->commands_per_second;
     target->connections += source->connections;
@@ -81,20 +85,14 @@ void client_groups_measure(struct connection *connection) {
     const int64_t since_ms = connection->survey.time_ms == 0 ? connection->origin.created_ms
                                                              : connection->survey.time_ms;
     if (now_ms - since_ms >= MOVING_RATE_INTERVAL_MS_MIN) {
-        const double commands = (double)(connection->commands - connection->survey.commands);
+        const uint64_t total = connection->commands + connection->survey.refusals;
+        const double commands = (double)(total - connection->survey.commands);
         connection->survey.commands_per_second = moving_rate_next(
             connection->survey.commands_per_second,
             moving_rate_weight(now_ms - since_ms, now_ms - connection->origin.created_ms),
             commands * MS_PER_SECOND / (double)(now_ms - since_ms));
-        connection->survey.commands = connection->commands;
+        connection->survey.commands = total;
         connection->survey.time_ms = now_ms;
-    }
-}
-
-/* Copies a text, which may be NULL, into a zeroed field. */
-static void copy_text(char field[CLIENT_GROUP_TEXT_BYTES], const char *text) {
-    if (text != NULL) {
-        memcpy(field, text, strnlen(text, CLIENT_GROUP_TEXT_BYTES - 1));
     }
 }
 
@@ -111,17 +109,11 @@ void client_groups_add_connection(struct client_groups *groups,
         group.blocked = connection_is_kept(connection);
         group.memory_bytes = connection_memory_bytes(connection);
         group.last_command = connection->last_command;
+        group.sent_unknown = connection->last_command == NULL && connection->survey.refusals > 0;
     }
     group.commands_per_second = connection->survey.commands_per_second;
-    struct client_identity *identity = &group.identity;
-    const char *port = strrchr(connection->origin.peer, ':');
-    const size_t host_bytes = port == NULL ? 0 : (size_t)(port - connection->origin.peer);
-    memcpy(identity->host, connection->origin.peer,
-           host_bytes < CLIENT_GROUP_TEXT_BYTES ? host_bytes : CLIENT_GROUP_TEXT_BYTES - 1);
-    copy_text(identity->user, connection->user->name);
-    copy_text(identity->name, connection->client.name);
-    copy_text(identity->library, connection->client.library_name);
-    group.hash = hash_bytes(span_of(identity, sizeof(*identity)), 0);
+    client_identity_read(&group.identity, connection);
+    group.hash = hash_bytes(span_of(&group.identity, sizeof(group.identity)), 0);
     add_group(groups, &group);
 }
 

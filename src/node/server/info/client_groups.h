@@ -12,20 +12,12 @@
 #define TARN_SERVER_CLIENT_GROUPS_H
 
 #include "base/buffer.h"
+#include "node/worker/connection/client_identity.h"
 
 #define CLIENT_GROUPS_LISTED_MAX 64
-#define CLIENT_GROUP_TEXT_BYTES 64 /* with the zero; a longer text is truncated */
 
 struct command_entry;
 struct connection;
-
-/* The bytes after each text are zero. */
-struct client_identity {
-    char host[CLIENT_GROUP_TEXT_BYTES]; /* or the path of the Unix socket */
-    char user[CLIENT_GROUP_TEXT_BYTES];
-    char name[CLIENT_GROUP_TEXT_BYTES];
-    char library[CLIENT_GROUP_TEXT_BYTES];
-};
 
 struct client_group {
     uint64_t hash; /* of the identity */
@@ -33,6 +25,7 @@ struct client_group {
     uint64_t connections;
     uint64_t blocked;
     uint64_t memory_bytes;
+    bool sent_unknown; /* instead of last_command: that command does not exist */
     const struct command_entry *last_command; /* of the busiest connection, or NULL */
     struct client_identity identity;
 };

@@ -1,5 +1,6 @@
 #include "node/server/info/tally.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 #include "core/store/eviction.h"
 #include "core/store/hidden_slots.h"
@@ -34,6 +35,13 @@ void tally_free(struct tally *tally) {
     memory_free(tally->commands);
     buffer_free(&tally->errors);
     buffer_free(&tally->databases);
+    buffer_free(&tally->error_samples);
+    size_t indexes_count = 0;
+    const struct tally_index *indexes = tally_indexes(tally, &indexes_count);
+    for (size_t i = 0; i < indexes_count; i++) {
+        index_definition_release(indexes[i].definition);
+    }
+    buffer_free(&tally->indexes);
     forward_tally_free(&tally->forwarding);
     client_groups_free(&tally->clients);
     *tally = (struct tally){.commands = NULL};
@@ -394,6 +402,14 @@ static bool step_groups(struct tally *tally, struct worker *worker, struct tally
     return false;
 }
 
+static void add_index(void *context, uint32_t database, const struct search_index *index) {
+    struct tally *tally = context;
+    struct tally_index row = {.database = database,
+                              .definition = index_definition_hold(search_index_definition(index))};
+    search_index_count(index, &row.statistics);
+    buffer_append(&tally->indexes, &row, sizeof(row));
+}
+
 bool tally_step(struct tally *tally, struct worker *worker, struct tally_cursor *cursor) {
     if (step_connections(tally, worker, cursor) || step_databases(tally, worker, cursor) ||
         step_groups(tally, worker, cursor)) {
@@ -403,6 +419,8 @@ bool tally_step(struct tally *tally, struct worker *worker, struct tally_cursor 
     add_duration(tally, &worker->executor);
     add_commands(tally, &worker->executor);
     add_errors(tally, &worker->executor);
+    error_samples_append(worker, &tally->error_samples);
+    search_indexes_visit(worker_store(worker), add_index, tally);
     forward_tally_add(&tally->forwarding, worker);
     for (enum pubsub_kind kind = 0; kind < PUBSUB_KINDS; kind++) {
         tally->sums.topics[kind] += pubsub_own_topics(worker, kind);
@@ -450,6 +468,13 @@ void tally_merge(struct tally *tally, const struct tally *other) {
     client_groups_merge(&tally->clients, &other->clients);
     buffer_append_span(&tally->errors, buffer_span(&other->errors));
     buffer_append_span(&tally->databases, buffer_span(&other->databases));
+    buffer_append_span(&tally->error_samples, buffer_span(&other->error_samples));
+    size_t indexes_count = 0;
+    const struct tally_index *indexes = tally_indexes(other, &indexes_count);
+    for (size_t i = 0; i < indexes_count; i++) {
+        index_definition_hold(indexes[i].definition);
+    }
+    buffer_append_span(&tally->indexes, buffer_span(&other->indexes));
 }
 
 static int compare_errors(const void *a, const void *b) {
@@ -476,6 +501,55 @@ static void join_databases(void *row, const void *other) {
     sum->sampled_keys += one->sampled_keys;
 }
 
+/* Orders indexes by database and name. While the stores adopt a changed catalog, two definitions
+ * can have one name. They stay apart, because their prefixes need different permissions. */
+static int compare_indexes(const void *a, const void *b) {
+    const struct tally_index *one = a;
+    const struct tally_index *other = b;
+    if (one->database != other->database) {
+        return COMPARE(one->database, other->database);
+    }
+    if (one->definition == other->definition) {
+        return 0;
+    }
+    const int order = span_compare(one->definition->name, other->definition->name);
+    return order != 0 ? order : span_compare(one->definition->source, other->definition->source);
+}
+
+static void join_indexes(void *row, const void *other) {
+    struct index_statistics *sum = &((struct tally_index *)row)->statistics;
+    const struct tally_index *one = other;
+    sum->documents += one->statistics.documents;
+    sum->terms += one->statistics.terms;
+    sum->records += one->statistics.records;
+    sum->failures += one->statistics.failures;
+    sum->bytes += one->statistics.bytes;
+    sum->vector_bytes += one->statistics.vector_bytes;
+    sum->keys_to_scan += one->statistics.keys_to_scan;
+    sum->paused += one->statistics.paused;
+    index_definition_release(one->definition);
+}
+
+static int compare_sample_kinds(const void *a, const void *b) {
+    return COMPARE(((const struct error_sample *)a)->kind, ((const struct error_sample *)b)->kind);
+}
+
+static int compare_sample_ages(const void *a, const void *b) {
+    return COMPARE(((const struct error_sample *)b)->last_ms,
+                   ((const struct error_sample *)a)->last_ms);
+}
+
+/* Keeps the more recent sample, with the sum of the counts. */
+static void join_samples(void *row, const void *other) {
+    struct error_sample *kept = row;
+    const struct error_sample *one = other;
+    const uint64_t count = kept->count + one->count;
+    if (one->last_ms > kept->last_ms) {
+        *kept = *one;
+    }
+    kept->count = count;
+}
+
 /* Sorts the rows, and joins equal ones. */
 static void settle_rows(struct buffer *rows, size_t row_bytes,
                         int (*compare)(const void *a, const void *b),
@@ -500,5 +574,13 @@ void tally_settle(struct tally *tally) {
     settle_rows(&tally->errors, sizeof(struct error_statistics), compare_errors, join_errors);
     settle_rows(&tally->databases, sizeof(struct tally_database), compare_databases,
                 join_databases);
+    settle_rows(&tally->indexes, sizeof(struct tally_index), compare_indexes, join_indexes);
+    settle_rows(&tally->error_samples, sizeof(struct error_sample), compare_sample_kinds,
+                join_samples);
+    size_t samples_count = 0;
+    struct error_sample *samples = tally_error_samples(tally, &samples_count);
+    if (samples_count > 0) {
+        qsort(samples, samples_count, sizeof(*samples), compare_sample_ages);
+    }
     client_groups_settle(&tally->clients);
 }

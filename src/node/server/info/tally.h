@@ -16,6 +16,7 @@
 #include "node/scripts/scripts.h"
 #include "node/server/info/client_groups.h"
 #include "node/server/info/figures.h"
+#include "node/worker/connection/error_samples.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/state/trackers.h"
 
@@ -98,6 +99,12 @@ struct tally_database {
     int64_t sampled_keys;   /* ... so many keys that expire */
 };
 
+struct tally_index {
+    uint32_t database;
+    struct index_definition *definition; /* held */
+    struct index_statistics statistics;
+};
+
 /* Of the slots of one group that belong to this node's shard. */
 struct tally_slots {
     uint64_t keys;
@@ -122,6 +129,10 @@ struct tally {
     struct buffer errors;    /* of struct error_statistics; once settled, sorted and distinct */
     struct buffer databases; /* of struct tally_database, those with keys; likewise */
     struct forward_tally forwarding;
+
+    /* Only in a survey. */
+    struct buffer indexes;       /* of struct tally_index; once settled, sorted and distinct */
+    struct buffer error_samples; /* once settled, one of each kind, the most recent first */
 
     struct client_groups clients;            /* only in a survey that asks for them */
     struct tally_slots groups[TALLY_GROUPS]; /* only in a survey of a cluster's node */
@@ -149,7 +160,7 @@ struct tally_cursor {
  * True: more steps are needed. */
 bool tally_step(struct tally *tally, struct worker *worker, struct tally_cursor *cursor);
 void tally_merge(struct tally *tally, const struct tally *other);
-/* Joins the rows that several workers have for one error or database, and limits the clients. */
+/* Joins the rows that several workers have for one subject, and limits the clients. */
 void tally_settle(struct tally *tally);
 
 /* Adds one worker's statistics of a command. sum->durations_ns must point to a histogram. */
@@ -168,6 +179,16 @@ static inline const struct tally_database *tally_databases(const struct tally *t
                                                            size_t *count) {
     *count = tally->databases.length / sizeof(struct tally_database);
     return (const void *)tally->databases.bytes;
+}
+
+static inline struct tally_index *tally_indexes(const struct tally *tally, size_t *count) {
+    *count = tally->indexes.length / sizeof(struct tally_index);
+    return (void *)tally->indexes.bytes;
+}
+
+static inline struct error_sample *tally_error_samples(const struct tally *tally, size_t *count) {
+    *count = tally->error_samples.length / sizeof(struct error_sample);
+    return (void *)tally->error_samples.bytes;
 }
 
 #endif

@@ -7,10 +7,10 @@
 #include "core/health/health_findings.h"
 #include "node/server/page/json.h"
 #include "node/server/page/page_edits.h"
+#include "node/server/page/page_report_parts.h"
 #include "node/server/web/web.h"
 #include "node/server/web/web_login.h"
 #include "node/snapshot/replication.h"
-#include "node/worker/connection/slow_commands.h"
 
 #include <math.h>
 
@@ -60,11 +60,14 @@ static const char *const info_names[] = {
     "used_memory",
 };
 
-bool page_viewer_may(const struct page_viewer *viewer, const char *full_name) {
-    const struct command_entry *command =
-        command_table_named(viewer->server->node.commands, span_of_string(full_name));
+bool page_command_is_offered(const struct command_entry *command) {
     const struct command_entry *top = command->parent == NULL ? command : command->parent;
-    return !top->is_off && top->new_name == NULL &&
+    return !top->is_off && top->new_name == NULL;
+}
+
+bool page_viewer_may(const struct page_viewer *viewer, const char *full_name) {
+    return page_command_is_offered(
+               command_table_named(viewer->server->node.commands, span_of_string(full_name))) &&
            web_may_run(viewer->server, viewer->user, full_name);
 }
 
@@ -209,12 +212,11 @@ static void write_clients(const struct client_groups *groups, struct buffer *out
     json_open(out, "clients", '[');
     for (size_t i = 0; i < count; i++) {
         json_open(out, NULL, '{');
-        json_text(out, "host", rows[i].identity.host);
-        json_text(out, "user", rows[i].identity.user);
-        json_text(out, "name", rows[i].identity.name);
-        json_text(out, "library", rows[i].identity.library);
+        page_write_identity(&rows[i].identity, out);
         if (rows[i].last_command != NULL) {
             json_text(out, "command", rows[i].last_command->full_name);
+        } else if (rows[i].sent_unknown) {
+            json_bool(out, "sent_unknown", true);
         }
         write_client_amounts(&rows[i], out);
         json_close(out, '}');
@@ -265,25 +267,6 @@ static void write_unreachable_names(const struct page_viewer *viewer, struct buf
     json_close(out, '}');
 }
 
-static void write_slow_command(void *context, const struct slow_command *command) {
-    struct buffer *out = context;
-    json_open(out, NULL, '{');
-    json_number(out, "time_s", (uint64_t)command->time_s);
-    json_number(out, "duration_us", (uint64_t)command->duration_us);
-    json_open(out, "arguments", '[');
-    for (uint32_t i = 0; i < command->args_count && i < PAGE_SLOW_ARGUMENTS_MAX; i++) {
-        json_bytes(out, NULL, command->args[i]);
-    }
-    json_close(out, ']');
-    json_bool(out, "is_cut", command->args_count > PAGE_SLOW_ARGUMENTS_MAX);
-    json_bytes(out, "client", command->client);
-    const struct span name = command->client_name;
-    json_bytes(
-        out, "client_name",
-        span_of(name.bytes, name.length < PAGE_NAME_BYTES_MAX ? name.length : PAGE_NAME_BYTES_MAX));
-    json_close(out, '}');
-}
-
 void page_report_node(const struct page_viewer *viewer, const struct page_history *history,
                       uint32_t samples, struct buffer *out) {
     const struct survey *survey = viewer->survey;
@@ -311,6 +294,9 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
         write_changes(viewer, samples, out);
         write_edits(viewer, out);
         page_traffic_write(viewer->traffic, viewer->server->node.commands, out);
+        page_write_error_samples(viewer, out);
+        page_write_running_scripts(viewer, out);
+        page_write_indexes(viewer, out);
         if (page_viewer_may(viewer, "client|list")) {
             json_bool(out, "are_clients_pending", !survey->has_clients);
             write_clients(&survey->tally.clients, out);
@@ -326,12 +312,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
         (survey->map == NULL || page_viewer_may(viewer, "cluster|nodes"))) {
         page_events_write(viewer->events, out);
     }
-    if (page_viewer_may(viewer, "slowlog|get")) {
-        json_open(out, "slow", '[');
-        slow_log_visit(&viewer->server->node.slow_log, PAGE_SLOW_COMMANDS_MAX, write_slow_command,
-                       out);
-        json_close(out, ']');
-    }
+    page_write_slow_commands(viewer, out);
     json_close(out, '}');
     buffer_append_byte(out, '\n');
 }

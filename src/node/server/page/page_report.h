@@ -13,6 +13,9 @@
  *   pending edits, invalid files    INFO; their names: CONFIG PENDING
  *   key patterns, largest keys      MEMORY PATTERNS; names as for that command
  *   slow commands                   SLOWLOG GET
+ *   running scripts                 INFO; their names: SLOWLOG GET; sources: also SCRIPT SHOW
+ *   texts of errors, unknown names  INFO and MONITOR, because they can quote keys and values
+ *   search indexes                  INFO and FT._LIST; their metrics as for FT.INFO
  *   nodes, owners of slots, events  CLUSTER NODES
  *   load of slots                   CLUSTER SLOT-STATS
  *   moves                           CLUSTER GETSLOTMIGRATIONS
@@ -28,9 +31,6 @@
 #include "node/server/page/page_history.h"
 #include "node/server/page/page_traffic.h"
 
-#define PAGE_SLOW_COMMANDS_MAX 10
-#define PAGE_SLOW_ARGUMENTS_MAX 8
-#define PAGE_NAME_BYTES_MAX 128 /* of a client */
 #define PAGE_MEMORY_AGE_MS_MAX 10000
 
 struct page_viewer {
@@ -43,6 +43,8 @@ struct page_viewer {
     const struct page_names *names;
 };
 
+/* Tells whether clients can use the command under its own name, despite rename-command. */
+bool page_command_is_offered(const struct command_entry *command);
 /* Tells whether the viewer may run the command with this full name, such as "slowlog|get". A
  * command that rename-command has hidden is allowed to nobody. */
 bool page_viewer_may(const struct page_viewer *viewer, const char *full_name);

@@ -4,6 +4,7 @@
 #include "base/io/disk_watch.h"
 #include "core/forwarding/flight.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/error_samples.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/waits.h"
 #include "node/worker/request/blocked.h"
@@ -224,6 +225,7 @@ static void deny(struct connection *connection, int error) {
                        strerror(error));
     const struct span text = span_of(reply->buffer.bytes + at + 1, reply->buffer.length - at - 3);
     executor_count_error(&connection->home->executor, text);
+    error_samples_note(connection->home, connection, NULL, text);
     if (connection->face == FACE_TUNNEL) {
         executor_correct_error(&connection->home->executor, text, -1);
     }

@@ -2,6 +2,7 @@
 
 #include "base/logger.h"
 #include "node/worker/connection/connection_control.h"
+#include "node/worker/connection/error_samples.h"
 #include "node/worker/request/client_counts.h"
 #include "node/worker/request/client_transaction.h"
 #include "node/worker/request/key_holds.h"
@@ -46,8 +47,12 @@ void refusal_count(struct worker *worker, struct connection *connection,
         list->items[list->next].is_rejected = true;
     }
     const struct buffer *buffer = &connection->reply.buffer;
-    executor_count_error(&worker->executor,
-                         span_of(buffer->bytes + reply_at + 1, buffer->length - reply_at - 3));
+    const struct span text = span_of(buffer->bytes + reply_at + 1, buffer->length - reply_at - 3);
+    executor_count_error(&worker->executor, text);
+    connection->survey.refusals += (connection->flags & CONNECTION_IN_GROUP) == 0;
+    if (command != NULL) {
+        error_samples_note(worker, connection, command, text);
+    }
 }
 
 void refusal_end(struct worker *worker, struct connection *connection,
@@ -130,6 +135,7 @@ void refusal_reply_unknown(struct worker *worker, struct connection *connection,
     } else {
         reply_unknown_command(&connection->reply, args, request->args_count);
     }
+    error_samples_note_unknown(worker, connection, request);
     refusal_end(worker, connection, NULL, reply_at);
 }
 

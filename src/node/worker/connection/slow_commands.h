@@ -4,6 +4,9 @@
 
 #include "node/worker/connection/slow_log.h"
 
+constexpr uint32_t SLOW_LOG_SEARCHED_MAX = 10000;
+constexpr uint32_t SLOW_LOG_RANKED_MAX = 16;
+
 /* An entry as SLOWLOG GET shows it. */
 struct slow_command {
     int64_t time_s;
@@ -19,6 +22,11 @@ struct slow_command {
 void slow_log_visit(struct slow_log *log, uint32_t count_max,
                     void (*visit)(void *context, const struct slow_command *command),
                     void *context);
+/* The same for the slowest entries, the slowest first. To keep the mutex only briefly, it searches
+ * just the newest SLOW_LOG_SEARCHED_MAX. `count_max` is at most SLOW_LOG_RANKED_MAX. */
+void slow_log_visit_slowest(struct slow_log *log, uint32_t count_max,
+                            void (*visit)(void *context, const struct slow_command *command),
+                            void *context);
 
 /* Logs a client's current request, which has run on several nodes, if it was slow or large. Its
  * reply begins at the mark. The request must have no secret arguments. */

@@ -202,6 +202,21 @@ static struct span take_bulk(struct span *rest) {
     return bulk;
 }
 
+static void visit_entry(const struct slow_entry *entry,
+                        void (*visit)(void *context, const struct slow_command *command),
+                        void *context) {
+    struct span rest = span_of(entry->rest, entry->length);
+    struct slow_command command = {.time_s = entry->time_us / US_PER_SECOND,
+                                   .duration_us = entry->amount,
+                                   .args_count = (uint32_t)take_length(&rest)};
+    for (uint32_t i = 0; i < command.args_count; i++) {
+        command.args[i] = take_bulk(&rest);
+    }
+    command.client = take_bulk(&rest);
+    command.client_name = take_bulk(&rest);
+    visit(context, &command);
+}
+
 void slow_log_visit(struct slow_log *log, uint32_t count_max,
                     void (*visit)(void *context, const struct slow_command *command),
                     void *context) {
@@ -210,20 +225,37 @@ void slow_log_visit(struct slow_log *log, uint32_t count_max,
     struct list *link = entries->next;
     for (uint32_t count = 0; count < count_max && link != entries; link = link->next) {
         const struct slow_entry *entry = LIST_ENTRY(link, struct slow_entry, link);
-        if ((entry->views & VIEW_NODE) == 0) {
-            continue;
+        if ((entry->views & VIEW_NODE) != 0) {
+            count++;
+            visit_entry(entry, visit, context);
         }
-        count++;
-        struct span rest = span_of(entry->rest, entry->length);
-        struct slow_command command = {.time_s = entry->time_us / US_PER_SECOND,
-                                       .duration_us = entry->amount,
-                                       .args_count = (uint32_t)take_length(&rest)};
-        for (uint32_t i = 0; i < command.args_count; i++) {
-            command.args[i] = take_bulk(&rest);
+    }
+    mutex_unlock(&log->mutex);
+}
+
+void slow_log_visit_slowest(struct slow_log *log, uint32_t count_max,
+                            void (*visit)(void *context, const struct slow_command *command),
+                            void *context) {
+    ASSERT(count_max <= SLOW_LOG_RANKED_MAX);
+    /* An insertion sort. The place after the last one takes the entry that drops out. */
+    const struct slow_entry *slowest[SLOW_LOG_RANKED_MAX + 1];
+    uint32_t count = 0;
+    mutex_lock(&log->mutex);
+    const struct list *entries = &log->lists[SLOW_DURATION].entries;
+    struct list *link = entries->next;
+    for (uint32_t i = 0; i < SLOW_LOG_SEARCHED_MAX && link != entries; i++, link = link->next) {
+        const struct slow_entry *entry = LIST_ENTRY(link, struct slow_entry, link);
+        if ((entry->views & VIEW_NODE) != 0) {
+            uint32_t at = count;
+            for (; at > 0 && slowest[at - 1]->amount < entry->amount; at--) {
+                slowest[at] = slowest[at - 1];
+            }
+            slowest[at] = entry;
+            count += count < count_max;
         }
-        command.client = take_bulk(&rest);
-        command.client_name = take_bulk(&rest);
-        visit(context, &command);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        visit_entry(slowest[i], visit, context);
     }
     mutex_unlock(&log->mutex);
 }

@@ -9,6 +9,7 @@
 #include "node/worker/cold/intake.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/error_samples.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
@@ -132,13 +133,35 @@ __attribute__((noinline)) static void exclude_run(struct worker *worker,
     }
 }
 
+/* Keeps a sample of the error that begins at this offset of the reply. */
+__attribute__((noinline)) static void note_failure(const struct worker *worker,
+                                                   const struct connection *connection,
+                                                   const struct command_entry *command,
+                                                   size_t reply_at) {
+    const struct buffer *buffer = &connection->reply.buffer;
+    struct span rest = span_of(buffer->bytes + reply_at + 1, buffer->length - reply_at - 1);
+    struct span text = rest;
+    span_take_until(&rest, '\r', &text);
+    error_samples_note(worker, connection, command, text);
+}
+
+/* Calls executor_end(), and keeps a sample if the run has failed. */
+__attribute__((always_inline)) static inline int64_t end_run(struct worker *worker,
+                                                             const struct connection *connection,
+                                                             const struct command_entry *command,
+                                                             const struct execution_timer *timer) {
+    if (UNLIKELY(executor_has_failed(&connection->reply, timer))) {
+        note_failure(worker, connection, command, timer->reply_at);
+    }
+    return executor_end(&worker->executor, command, &connection->reply, timer);
+}
+
 /* The bookkeeping behind a run that began with executor_begin(). Answers as executor_end(). */
 __attribute__((always_inline)) static inline int64_t finish(struct worker *worker,
                                                             struct connection *connection,
                                                             const struct queued_command *command,
                                                             const struct execution_timer *timer) {
-    int64_t duration_us =
-        executor_end(&worker->executor, command->command, &connection->reply, timer);
+    int64_t duration_us = end_run(worker, connection, command->command, timer);
     if (client_counts_are_remote(connection)) {
         exclude_run(worker, connection, command, *timer, duration_us);
     }
@@ -685,8 +708,7 @@ static int64_t count_answer(struct worker *worker, struct connection *connection
                             const struct execution_timer *timer, size_t bytes_before) {
     const struct queued_command *command = &connection->blocked->command;
     note_sizes(worker, connection, command, 0, reply_bytes(&connection->reply) - bytes_before);
-    int64_t duration_us =
-        executor_end(&worker->executor, command->command, &connection->reply, timer);
+    int64_t duration_us = end_run(worker, connection, command->command, timer);
     if (client_counts_are_remote(connection)) {
         exclude_run(worker, connection, command, *timer, duration_us);
     }

@@ -4,6 +4,7 @@
 #include "node/worker/admission/search_reach.h"
 #include "node/worker/connection/connection_control.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/error_samples.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/waits.h"
 #include "node/worker/running/blocking.h"
@@ -67,7 +68,9 @@ static void requests_finished(struct worker *worker, struct connection *connecti
             if ((connection->flags & (CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP)) == 0) {
                 reply_error(&connection->reply, connection->input.parser.error);
             }
-            executor_count_error(&worker->executor, span_of_string(connection->input.parser.error));
+            const struct span error = span_of_string(connection->input.parser.error);
+            executor_count_error(&worker->executor, error);
+            error_samples_note(worker, connection, NULL, error);
             connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
             connection_move(connection, CONNECTION_IDLE, NULL);
             return;

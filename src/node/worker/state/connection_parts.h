@@ -168,10 +168,11 @@ struct client_standby {
     bool has_doubtful_write; /* a later write has been through a demotion */
 };
 
-/* The recent rate of commands, for the web UI. Owner: client_groups. */
+/* The recent rate of commands, for the web UI. Owner: client_groups, refusal. */
 struct client_survey {
-    int64_t time_ms; /* of the last survey; 0: none */
-    uint64_t commands;
+    int64_t time_ms;   /* of the last survey; 0: none */
+    uint64_t refusals; /* requests that connection.commands omits; travels with the connection */
+    uint64_t commands; /* at the last survey, including the refusals */
     double commands_per_second;
 };
 

@@ -44,6 +44,7 @@ struct cluster;
 struct cold_space;
 struct scripts;
 struct cutting;
+struct error_samples;
 struct flush_report;
 struct loading;
 struct applying;
@@ -319,6 +320,7 @@ struct node {
     struct slot_load *slot_loads;  /* what clients cost in each slot; NULL: not counted */
     uint64_t client_id_base;       /* this process's client IDs count up from here: client_ids.h */
     struct shared_blocks *shared_blocks; /* connection/shared_pushes.h */
+    struct error_samples *error_samples; /* connection/error_samples.h */
     struct client_links links;           /* without read: there are none */
 
     /* The server layer's functions. Any worker may call them, unless the comment names one. */

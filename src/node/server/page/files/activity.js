@@ -1,9 +1,9 @@
-// Draws hot keys, slow commands, and moves of slots.
+// Draws hot keys and slot migrations.
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
 import { slotCount } from "./model.js";
-import { chip, code, details, fold, forbidden, gauge, icon, keyName, link, remark, section, shortTable, table } from "./parts.js";
+import { chip, details, fold, forbidden, gauge, icon, keyName, link, remark, section, shortTable, table } from "./parts.js";
 
 const ROWS_MAX = 10;
 
@@ -28,32 +28,6 @@ export function hotKeysSection(view, members) {
             ],
             format.count(key.per_second),
             [format.percent(key.per_mille / 1000), gauge(key.per_mille / 1000)],
-        ])));
-}
-
-/**
- * Lists the newest entries of the slow logs.
- * @param {Model} model
- * @param {View} view
- * @param {Member[]} members
- */
-export function slowSection(model, view, members) {
-    const rows = members.flatMap((member) => (member.report?.slow ?? []).map((slow) => (
-        { member, slow, age_s: (member.report?.now_ms ?? 0) / 1000 - slow.time_s }
-    ))).sort((one, other) => other.slow.time_s - one.slow.time_s).slice(0, ROWS_MAX);
-    const empty = model.self.report?.slow ? remark("The slow log is empty.") : forbidden("SLOWLOG GET");
-    return section("slow", "Slow commands", "newest first", rows.length === 0 ? empty : shortTable(
-        view, { name: "slow" },
-        [["Command", ""], ["Duration", ".number"]],
-        rows.map(({ member, slow, age_s }) => [
-            [
-                code(slow.arguments.map(format.readable).join(" "), slow.is_cut),
-                details([
-                    `from ${format.readable(slow.client_name)} ${format.readable(slow.client)}`,
-                    members.length > 1 && `at ${member.address}`,
-                ]),
-            ],
-            [format.duration(slow.duration_us), details([`${format.age(age_s)} ago`])],
         ])));
 }
 

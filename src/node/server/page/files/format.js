@@ -1,29 +1,89 @@
 // Numbers, times and names as people read them.
 
-const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
+const ENCODER = new TextEncoder();
+
+// A run of well-formed UTF-8 (RFC 3629), or else one byte.
+const UTF8_OR_BYTE = new RegExp(`((?:${[
+    "[\\0-\\x7f]", "[\\xc2-\\xdf][\\x80-\\xbf]", "(?:\\xe0[\\xa0-\\xbf]|\\xed[\\x80-\\x9f]|[\\xe1-\\xec\\xee\\xef][\\x80-\\xbf])[\\x80-\\xbf]",
+    "(?:\\xf0[\\x90-\\xbf]|\\xf4[\\x80-\\x8f]|[\\xf1-\\xf3][\\x80-\\xbf])[\\x80-\\xbf]{2}",
+].join("|")})+)|[^]`, "g");
+// The first bytes of a character, at the end of a text.
+const SPLIT_CHARACTER = /(?:[\xc2-\xdf]|[\xe0-\xef][\x80-\xbf]?|[\xf0-\xf4][\x80-\xbf]{0,2})$/;
+// These characters are invisible, or reverse the direction of the line.
+const INVISIBLE = /[\p{C}\p{Zl}\p{Zp}]/gu;
+
+/** @type {Record<number, string>} */
+const SHORT_ESCAPES = { 9: "\\t", 10: "\\n", 13: "\\r" };
 
 /** Stands where a figure is not known. */
 export const UNKNOWN = "–";
 
-/** @param {string} character */
-function escaped(character) {
-    const code = character.codePointAt(0) ?? 0;
-    return code < 256 ? `\\x${code.toString(16).padStart(2, "0")}` : `\\u{${code.toString(16)}}`;
+/** @param {number} byte */
+const escaped = (byte) => SHORT_ESCAPES[byte] ?? `\\x${byte.toString(16).padStart(2, "0")}`;
+
+/**
+ * Removes the incomplete character that truncation can leave at the end.
+ * @param {string} bytes One character for each byte, as in all texts of a report.
+ */
+export const wholeCharacters = (bytes) => bytes.replace(SPLIT_CHARACTER, "");
+
+/**
+ * @param {string} bytes
+ * @returns {{text: string, hasEscapes: boolean}}
+ */
+function decode(bytes) {
+    let hasEscapes = false;
+    /** @param {Iterable<number>} values */
+    const escapes = (values) => {
+        hasEscapes = true;
+        return Array.from(values, escaped).join("");
+    };
+    const text = bytes.replace(UTF8_OR_BYTE, (found, run) => {
+        const values = Uint8Array.from(found, (byte) => byte.charCodeAt(0));
+        return run === undefined ? escapes(values) : DECODER.decode(values).replace(INVISIBLE, (one) => escapes(ENCODER.encode(one)));
+    });
+    return { text, hasEscapes };
 }
 
 /**
- * Decodes a text of a report. Bytes that are no UTF-8, and characters that are invisible or would
- * turn the line around, are written as escapes.
- * @param {string} bytes One character for each byte.
+ * Decodes a text of a report. Only invisible characters, and bytes that are not UTF-8, become escapes. The server marks
+ * its own truncations with three dots.
+ * @param {string} bytes
  */
-export function readable(bytes) {
-    const plain = bytes.replaceAll("\\", "\\\\");
-    try {
-        const text = UTF8.decode(Uint8Array.from(plain, (byte) => byte.charCodeAt(0)));
-        return text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, escaped);
-    } catch {
-        return plain.replace(/[^ -~]/g, escaped);
+export const readable = (bytes) => decode(bytes.replace(/[\x80-\xff]+(?=\.\.\.)/g, wholeCharacters)).text;
+
+/**
+ * The same for source code, which keeps its line breaks and tabs.
+ * @param {string} bytes
+ */
+export const lines = (bytes) => bytes.replace(/[^\t\n\r]+/g, readable);
+
+/**
+ * Returns the double-quoted form that redis-cli reads.
+ * @param {string} bytes
+ */
+const quoted = (bytes) => `"${decode(bytes.replace(/["\\]/g, "\\$&")).text}"`;
+
+/**
+ * Returns a name, such as a key, for copying. It is verbatim, unless it needs escapes or would look quoted.
+ * @param {string} bytes
+ */
+export function name(bytes) {
+    const { text, hasEscapes } = decode(bytes);
+    return hasEscapes || /^$|^["\s]|\s$/.test(text) ? quoted(bytes) : text;
+}
+
+/**
+ * Returns an argument as redis-cli reads it, with the fewest escapes.
+ * @param {string} bytes
+ */
+export function argument(bytes) {
+    const { text, hasEscapes } = decode(bytes);
+    if (!hasEscapes && /^[^ "']+$/.test(text)) {
+        return text;
     }
+    return !hasEscapes && /["\\]/.test(text) && !/'|\\$/.test(text) ? `'${text}'` : quoted(bytes);
 }
 
 /**
@@ -69,6 +129,9 @@ export const clock = (ms) => new Date(ms).toLocaleTimeString("en-GB");
  * @param {string} noun
  */
 export const several = (value, noun) => `${exact(value)} ${noun}${value === 1 ? "" : "s"}`;
+
+/** @param {Shard[]} list */
+export const shards = (list) => `shard${list.length > 1 ? "s" : ""} ${list.map((shard) => shard.letter).join(", ")}`;
 
 /** @param {number} seconds */
 export function age(seconds) {

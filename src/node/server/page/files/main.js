@@ -1,18 +1,20 @@
 // Asks the server again and again, draws the page, and follows pointer and keyboard.
 
-import { hotKeysSection, movesSection, slowSection } from "./activity.js";
+import { hotKeysSection, movesSection } from "./activity.js";
 import { chartsSection, firstPeriod } from "./charts.js";
 import { element, update } from "./dom.js";
 import { eventsSection } from "./events.js";
 import * as format from "./format.js";
 import { forwardingSection, orderingSection } from "./forwarding.js";
 import { healthSection, judge } from "./health.js";
+import { indexesSection } from "./indexes.js";
 import { GROUP_SLOTS, Memory, PERIOD_MS, SLOTS, warns } from "./model.js";
 import { detailsSection, nodesSection, replicasSection } from "./nodes.js";
+import { scriptsSection, slowSection } from "./requests.js";
 import { sitesSection } from "./sites.js";
 import { slotsSection } from "./slots.js";
 import { cacheSection, coldSection, compressionSection, storageSection } from "./storage.js";
-import { clientsSection, commandsSection, errorsSection } from "./traffic.js";
+import { clientsSection, commandsSection, errorSamplesSection, errorsSection } from "./traffic.js";
 import { largestSection, patternsSection } from "./usage.js";
 import { mergeUsage, UsageSource } from "./usage_model.js";
 
@@ -27,7 +29,7 @@ const KEY_STEPS = { ArrowLeft: -1, ArrowRight: 1, PageUp: 10, PageDown: -10, Hom
 // The sections that the navigation bar offers, if they are present.
 const SHORTCUTS = {
     "slow": "Slow commands", "events": "Events", "command-table": "Commands", "errors": "Errors", "client-table": "Clients",
-    "patterns": "Memory", "largest": "Largest keys", "hot-keys": "Hot keys",
+    "patterns": "Memory", "largest": "Largest keys", "hot-keys": "Hot keys", "indexes": "Indexes",
     "nodes": "Nodes", "replicas": "Replicas", "sites": "Sites", "slots": "Slots", "storage": "Disk",
 };
 
@@ -41,7 +43,7 @@ const usageSource = new UsageSource();
 /** @type {Model | undefined} */
 let model;
 /** @type {View} */
-const view = { bars: SLOTS / GROUP_SLOTS, measure: "commands", order: "Size", unfolded: new Set() };
+const view = { bars: SLOTS / GROUP_SLOTS, measure: "commands", order: "Size", slowOrder: "Newest", unfolded: new Set() };
 let isPaused = false;
 let isAsking = false;
 let timer = 0;
@@ -61,13 +63,16 @@ function sections(shown) {
     const areSitesUrgent = cluster?.sites?.is_switching || warns(self.report, "home_unreachable");
     return [
         healthSection(shown),
+        element("div", {}, scriptsSection(members)),
         element("div", {}, view.member && detailsSection(shown, view.member), areSitesUrgent && sites),
         chartsSection(shown, view),
         element("div.pair", {}, slowSection(shown, view, members), eventsSection(shown, view)),
         element("div.pair", {}, commandsSection(view, members), errorsSection(view, members)),
+        element("div", {}, errorSamplesSection(view, members)),
         clientsSection(view, members),
         patternsSection(shown, view, keys),
         element("div.pair", {}, largestSection(view, keys), hotKeysSection(view, members)),
+        element("div", {}, indexesSection(shown, view, members)),
         shown.shards.length > 0 ? nodesSection(shown, view) : replicasSection(self.report),
         element("div", {}, !areSitesUrgent && sites),
         element("div", {}, cluster && slotsSection(shown, view, cluster)),
@@ -238,6 +243,9 @@ content.addEventListener("click", ({ target }) => {
         draw();
     } else if (target instanceof HTMLElement && target.dataset.order !== undefined) {
         view.order = target.dataset.order;
+        draw();
+    } else if (target instanceof HTMLElement && target.dataset.slowOrder !== undefined) {
+        view.slowOrder = target.dataset.slowOrder;
         draw();
     } else if (target === byId("resample")) {
         refreshUsage();

@@ -73,6 +73,20 @@ export function withNames(model, text) {
 }
 
 /**
+ * Chooses the node whose data counts for each shard: the primary, or else a replica that has all data.
+ * @param {Member[]} members In each shard, the primary comes first.
+ * @param {(member: Member) => boolean} hasReport
+ * @returns {{counted: Member[], missing: Shard[]}} The missing shards have slots, but no such node.
+ */
+export function countOnce(members, hasReport) {
+    const uncounted = new Set(members.map((member) => member.shard));
+    /** @param {Member} member */
+    const hasData = ({ facts }) => members.length === 1 || facts?.is_primary || facts?.is_in_sync || facts?.is_complete;
+    const counted = members.filter((member) => hasReport(member) && hasData(member) && uncounted.delete(member.shard));
+    return { counted, missing: [...uncounted].flatMap((shard) => (shard?.ranges.length ? [shard] : [])) };
+}
+
+/**
  * Puts the members into their shards, and returns the shards in the order of their letters.
  * @param {Member[]} members
  * @param {ClusterReport} cluster

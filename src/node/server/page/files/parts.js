@@ -1,7 +1,7 @@
 // Small parts that several sections use.
 
 import { element } from "./dom.js";
-import { readable } from "./format.js";
+import * as format from "./format.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 
@@ -40,8 +40,21 @@ export const details = (words) => element("span.quiet.under", {}, words.filter(B
  * @param {string | undefined} name As in a report, which omits the names that the user may not see.
  * @param {boolean} isCut
  */
-export const keyName = (name, isCut) =>
-    (name === undefined ? element("em", {}, "a key that your user may not read") : code(readable(name) || '""', isCut));
+export const keyName = (name, isCut) => (name === undefined ? element("em", {}, "a key that your user may not read")
+    : code(format.name(isCut ? format.wholeCharacters(name) : name), isCut));
+
+/**
+ * Describes a client, apart from its name.
+ * @param {Omit<ClientIdentity, "name">} client
+ */
+export const clientWords = ({ host, user, library }) =>
+    [`from ${format.readable(host)}`, `user ${format.readable(user)}`, format.readable(library)];
+
+/**
+ * Says what a table leaves out.
+ * @param {string} text
+ */
+export const caveat = (text) => element("p.caveat", {}, icon("warning"), text);
 
 /** @param {string} text */
 export const remark = (text) => element("p.remark", {}, text);

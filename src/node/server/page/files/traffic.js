@@ -3,7 +3,7 @@
 import { element } from "./dom.js";
 import * as format from "./format.js";
 import { sum } from "./model.js";
-import { code, details, forbidden, gauge, icon, remark, section, shortTable } from "./parts.js";
+import { clientWords, code, details, forbidden, gauge, icon, remark, section, shortTable } from "./parts.js";
 
 const ROWS_MAX = 50;
 const NODES_NAMED_MAX = 2;
@@ -77,8 +77,8 @@ function errorSum(rows) {
 
 /**
  * Recent errors come first, the most frequent at the top. The others follow by age.
- * @param {ErrorSum} one
- * @param {ErrorSum} other
+ * @param {Pick<ErrorSum, "ageMs" | "perMinute" | "errors">} one
+ * @param {Pick<ErrorSum, "ageMs" | "perMinute" | "errors">} other
  */
 const byUrgency = (one, other) => Math.max(one.ageMs, RECENT_ERROR_MS) - Math.max(other.ageMs, RECENT_ERROR_MS) ||
     other.perMinute - one.perMinute || other.errors - one.errors;
@@ -101,6 +101,9 @@ function gap(members, field) {
     const denied = reports.filter((report) => report[field] === undefined).length - old;
     if (reports.length === 0) {
         return remark("No node reports metrics.");
+    }
+    if (field === "clients" && reports.some((report) => report.clients && report.stuck_ms)) {
+        return remark("A worker is not responding, so some clients may be missing or outdated.");
     }
     if (field === "clients" && reports.some((report) => report.are_clients_pending)) {
         return remark("Collecting the clients…");
@@ -177,23 +180,89 @@ export function errorsSection(view, members) {
         gap(members, "commands") ?? (codes.length === 0 && remark("No error replies so far.")));
 }
 
+/** @param {ErrorSample} sample */
+function failedCommand({ command, is_unknown, unknown_name }) {
+    if (is_unknown && !unknown_name) {
+        return element("em", {}, command ? `unknown subcommand of ${commandName(command)}` : "unknown command");
+    }
+    const words = [commandName(command), format.readable(format.wholeCharacters(unknown_name ?? ""))].filter(Boolean);
+    return words.length > 0 ? code(words.join(" "), false) : element("em", {}, "no command");
+}
+
+/**
+ * Lists a recent example of each kind of error, if there are any.
+ * @param {View} view
+ * @param {Member[]} members
+ */
+export function errorSamplesSection(view, members) {
+    const groups = grouped(members, (report) => report.error_samples,
+        (row) => JSON.stringify([row.command, row.is_unknown, row.text, row.client]))
+        .map((rows) => ({ rows, ageMs: Math.min(...rows.map((row) => row.age_ms)), errors: sum(rows.map((row) => row.count)), perMinute: 0 }))
+        .sort(byUrgency).slice(0, ROWS_MAX);
+    const samples = groups.map(({ rows }) => rows[0]);
+    const isDenied = members.some(({ report }) => report?.errors?.length && report.error_samples?.length === 0 && !report.clients);
+    if (groups.length === 0) {
+        return isDenied && section("error-samples", "Error messages", undefined, forbidden("MONITOR or CLIENT LIST"));
+    }
+    const old = members.filter(({ report }) => report?.info && !report.error_samples).length;
+    const cells = groups.map(({ rows, ageMs, errors }) => {
+        const [{ text, is_cut, client }] = rows;
+        return [
+            [
+                element("span.state", {}, icon(ageMs <= RECENT_ERROR_MS ? "warning" : "note"), failedCommand(rows[0])),
+                text !== undefined && element("span.message", {}, format.readable(is_cut ? format.wholeCharacters(text) : text), is_cut && "…"),
+            ],
+            [
+                client === undefined ? format.UNKNOWN : client.name ? code(format.readable(client.name), false) : "unnamed client",
+                details([...(client ? clientWords(client) : []), members.length > 1 && nodesText([...new Set(rows.map((row) => row.member))])]),
+            ],
+            format.count(errors),
+            `${format.age(ageMs / 1000)} ago`,
+        ];
+    });
+    return section("error-samples", "Error messages", "a recent example of each kind",
+        shortTable(view, { name: "error-samples" },
+            [["Command and error", ".name"], ["Recent client", ""], ["Count", ".number"], ["Last", ".number"]], cells),
+        samples.some(({ text }) => text === undefined) && remark("Messages and unknown names need the permission for MONITOR."),
+        samples.some(({ client }) => client === undefined) && remark("Clients need the permission for CLIENT LIST."),
+        old > 0 && remark(`Not included: ${format.several(old, "node")} with an earlier version.`));
+}
+
+/** @param {Partial<ClientIdentity>} client */
+const clientKey = ({ host, user, name, library }) => JSON.stringify([host, user, name, library]);
+
+/**
+ * Returns a row for each client of a running script that no node lists. A blocked worker cannot report its clients.
+ * @param {Member[]} members
+ * @returns {ClientGroup[][]}
+ */
+function unlistedScriptClients(members) {
+    // The node that runs a forwarded script does not know the client's library.
+    const listed = new Set(members.flatMap(({ report }) => report?.clients ?? [])
+        .flatMap((client) => [clientKey(client), clientKey({ ...client, library: "" })]));
+    return grouped(members, (report) => report.running_scripts?.flatMap(({ client }) => client ?? []), clientKey)
+        .filter(([client]) => !listed.has(clientKey(client)))
+        .map((clients) => clients.map((client) => ({ ...client, runs_script: true, connections: 1, blocked: 0, bytes: 0, per_minute: 0 })));
+}
+
 /**
  * Returns the cells of one application, from its rows on several nodes.
  * @param {ClientGroup[]} rows The busiest first.
  */
 function clientRow(rows) {
-    const [{ host, user, name, library }] = rows;
-    const command = rows.find((row) => row.command)?.command;
+    const [{ host, user = "", name, library = "", runs_script }] = rows;
+    const last = rows.find((row) => row.command || row.sent_unknown);
     const blocked = sum(rows.map((row) => row.blocked));
     return [
         host === undefined ? element("em", {}, "Other clients") : [
             name ? code(format.readable(name), false) : "unnamed client",
-            details([`from ${format.readable(host)}`, `user ${format.readable(user ?? "")}`, format.readable(library ?? "")]),
+            details(clientWords({ host, user, library })),
         ],
-        command && code(commandName(command), false),
+        last?.command ? code(commandName(last.command), false)
+            : (last || runs_script) && element("em", {}, last ? "unknown command" : "a running script"),
         [format.exact(sum(rows.map((row) => row.connections))), blocked > 0 && details([`${format.exact(blocked)} blocked`])],
-        rate(sum(rows.map((row) => row.per_minute))),
-        format.bytes(sum(rows.map((row) => row.bytes))),
+        runs_script ? format.UNKNOWN : rate(sum(rows.map((row) => row.per_minute))),
+        runs_script ? format.UNKNOWN : format.bytes(sum(rows.map((row) => row.bytes))),
     ];
 }
 
@@ -205,14 +274,14 @@ function clientRow(rows) {
 export function clientsSection(view, members) {
     /** @type {(rows: ClientGroup[], field: "per_minute" | "connections") => number} */
     const total = (rows, field) => sum(rows.map((row) => row[field]));
-    const groups = grouped(members, (report) => report.clients, (row) => JSON.stringify([row.host, row.user, row.name, row.library]))
+    const groups = grouped(members, (report) => report.clients, clientKey)
         .map((rows) => rows.sort((one, other) => other.per_minute - one.per_minute))
         .sort((one, other) => total(other, "per_minute") - total(one, "per_minute") ||
             total(other, "connections") - total(one, "connections"));
     const listed = groups.filter(([row]) => row.host !== undefined).slice(0, ROWS_MAX);
     const others = groups.filter((rows) => !listed.includes(rows)).flat()
-        .map((row) => ({ ...row, host: undefined, command: undefined }));
-    const rows = [...listed, ...(others.length > 0 ? [others] : [])].map(clientRow);
+        .map((row) => ({ ...row, host: undefined, command: undefined, sent_unknown: false }));
+    const rows = [...unlistedScriptClients(members), ...listed, ...(others.length > 0 ? [others] : [])].map(clientRow);
     return section("client-table", "Clients", rows.length > 0 && "open connections, busiest first",
         rows.length > 0 && shortTable(view, { name: "client-table" }, [
             ["Client", ""], ["Last command", ".wide"], ["Connections", ".number"], ["Commands/s", ".number"], ["Memory", ".number.wide"],

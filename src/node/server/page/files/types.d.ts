@@ -45,6 +45,13 @@ interface NodeReport {
     clients?: ClientGroup[];
     /** A node groups its clients only while somebody looks, so its first report lacks them. */
     are_clients_pending?: boolean;
+    /** Missing, as all that follows, in the report of 0.5.0. */
+    slowest?: SlowCommand[];
+    running_scripts?: RunningScript[];
+    error_samples?: ErrorSample[];
+    indexes?: SearchIndex[];
+    /** Includes the indexes that are not listed. */
+    indexes_count?: number;
 }
 
 /** As in core/health/health_findings.h. */
@@ -56,6 +63,51 @@ interface HealthFinding {
     detail: string;
     advice: string;
 }
+
+interface ClientIdentity {
+    host: string;
+    user: string;
+    name: string;
+    library: string;
+}
+
+/** The optional fields need permissions. */
+interface RunningScript {
+    elapsed_ms: number;
+    is_function: boolean;
+    is_killable: boolean;
+    /** The function's name, or the script's SHA-1. */
+    name?: string;
+    source?: string;
+    is_cut?: boolean;
+    client?: ClientIdentity;
+    address?: string;
+}
+
+/** A recent error of one kind. The optional fields need permissions. */
+interface ErrorSample {
+    /** The container of an unknown subcommand. Empty for an unknown command, or an error without a command. */
+    command: string;
+    is_unknown: boolean;
+    count: number;
+    age_ms: number;
+    unknown_name?: string;
+    text?: string;
+    is_cut?: boolean;
+    client?: ClientIdentity;
+}
+
+/** One node's part of an index. */
+interface SearchIndex {
+    database: number;
+    name: string;
+    is_cut: boolean;
+    /** Distinguishes truncated names. */
+    name_hash?: number;
+    metrics?: IndexMetrics;
+}
+
+type IndexMetrics = Record<"documents" | "bytes" | "vector_bytes" | "failures" | "keys_to_scan" | "paused", number>;
 
 /** Of an error code or a command. Rates are moving averages. */
 interface ErrorCounts {
@@ -73,13 +125,13 @@ interface CommandCounts extends ErrorCounts {
 }
 
 /** The open connections of one application. */
-interface ClientGroup {
-    /** These five are missing in the row for all other clients. */
-    host?: string;
-    user?: string;
-    name?: string;
-    library?: string;
+interface ClientGroup extends Partial<ClientIdentity> {
+    /** Missing, like the identity, in the row for all other clients. */
     command?: string;
+    /** The last command does not exist. */
+    sent_unknown?: boolean;
+    /** The browser has made the row from a running script. */
+    runs_script?: boolean;
     connections: number;
     blocked: number;
     bytes: number;
@@ -345,6 +397,8 @@ interface View {
     measure: string;
     /** The sort order of the key patterns. */
     order: string;
+    /** The sort order of the slow commands. */
+    slowOrder: string;
     /** The names of the folds that are open. */
     unfolded: Set<string>;
 }

@@ -3,7 +3,7 @@
 import { element } from "./dom.js";
 import * as format from "./format.js";
 import { sum } from "./model.js";
-import { details, forbidden, gauge, icon, keyName, remark, section, shortTable } from "./parts.js";
+import { caveat, details, forbidden, gauge, icon, keyName, remark, section, shortTable } from "./parts.js";
 import { sizeOf } from "./usage_model.js";
 
 /** @typedef {import("./usage_model.js").UsageSource} UsageSource */
@@ -41,8 +41,10 @@ function patternRow(row, totalBytes, namesDatabase) {
     const share = sizeOf(row) / Math.max(totalBytes, 1);
     const facts = row.pattern === undefined ? ["small groups, and names that your user may not read"]
         : [row.types.join(", "), namesDatabase && `database ${row.database}`];
+    // A truncated pattern ends with an asterisk.
+    const pattern = row.pattern?.replace(/[^]+(?=\*$)/, format.wholeCharacters);
     return [
-        element("div.labelled", {}, row.pattern === undefined ? element("em", {}, "Other") : keyName(row.pattern, false), details(facts)),
+        element("div.labelled", {}, pattern === undefined ? element("em", {}, "Other") : keyName(pattern, false), details(facts)),
         sizeCell(row),
         element("span.share", {}, element("span", {}, format.percent(share)), gauge(share)),
         format.count(row.keys),
@@ -95,14 +97,13 @@ function absence(source, usage, members) {
  * @param {Usage} usage
  */
 function warnings(model, source, { reports, missing }) {
-    const shards = `shard${missing.length > 1 ? "s" : ""} ${missing.map((shard) => shard.letter).join(", ")}`;
     const texts = reports.length === 0 ? [] : [
         source.hasFailed && "The last refresh failed.",
-        missing.length > 0 && `Incomplete: no report from ${shards}${source.isLoading ? " yet."
+        missing.length > 0 && `Incomplete: no report from ${format.shards(missing)}${source.isLoading ? " yet."
             : ". Nodes need this version, a metrics-port, and your user's permission for MEMORY PATTERNS."}`,
         model.cluster !== undefined && model.shards.length === 0 && "Only this node is included, because your user may not run CLUSTER NODES.",
     ];
-    return texts.map((text) => text && element("p.caveat", {}, icon("warning"), text));
+    return texts.map((text) => text && caveat(text));
 }
 
 /**

@@ -1,6 +1,8 @@
 // Fetches the nodes' reports of memory by key pattern, and merges them. A request makes every node sample its keys, so
 // requests are much rarer than those for /data.
 
+import { countOnce } from "./model.js";
+
 const RENEW_MS = 60000;
 const RETRY_MS = 10000;
 const POLL_MS = 1000;
@@ -82,8 +84,7 @@ function addPatterns(rows, report, countsKeys) {
 }
 
 /**
- * Counts each shard's keys once: those of its primary, or else of a replica that has all data. Requests count on all
- * nodes, because replicas serve reads.
+ * Counts each shard's keys once. Requests count on all nodes, because replicas serve reads.
  * @param {Map<string, UsageLine>} lines
  * @param {Member[]} members In each shard, the primary comes first.
  * @returns {Usage}
@@ -91,15 +92,13 @@ function addPatterns(rows, report, countsKeys) {
 export function mergeUsage(lines, members) {
     /** @type {Map<string, PatternRow>} */
     const rows = new Map();
-    const uncounted = new Set(members.map((member) => member.shard));
+    const { counted, missing } = countOnce(members, ({ id }) => lines.get(id)?.report !== undefined);
     const reports = [];
     const largest = [];
     for (const member of members) {
-        const { facts, id, shard } = member;
-        const report = lines.get(id)?.report;
+        const report = lines.get(member.id)?.report;
         if (report !== undefined) {
-            const hasData = members.length === 1 || facts?.is_primary || facts?.is_in_sync || facts?.is_complete;
-            const countsKeys = Boolean(hasData) && uncounted.delete(shard);
+            const countsKeys = counted.includes(member);
             addPatterns(rows, report, countsKeys);
             reports.push(report);
             largest.push(...(countsKeys ? report.largest.map((key) => ({ ...key, member })) : []));
@@ -109,6 +108,6 @@ export function mergeUsage(lines, members) {
         reports,
         patterns: [...rows.values()].filter((row) => row.keys + sizeOf(row) + row.requests > 0),
         largest: largest.sort((one, other) => sizeOf(other) - sizeOf(one)),
-        missing: [...uncounted].flatMap((shard) => (shard?.ranges.length ? [shard] : [])),
+        missing,
     };
 }
