@@ -16,7 +16,8 @@
 #include <stdio.h>
 
 #define DAMAGED_FRAME "the node sent a corrupt message"
-#define OUTDATED_NODE "node runs a version of Tarn that is too old for this cluster. Upgrade it"
+#define OUTDATED_NODE                                                                              \
+    "the node runs an earlier version of Tarn that is too old for this cluster. Upgrade it"
 /* Reads of one link in one tick. A tick takes more from a link than it passes on to clients, so
  * large values wait in the queues of their own clients, and not in the socket that all share. */
 #define READS_MAX 4
@@ -156,7 +157,7 @@ bool forward_link_check_origin(struct session *session, struct span word,
         return false;
     }
     if (cluster != NULL && cluster->is_outdated(cluster, origin->node)) {
-        reply_error(session->reply, "ERR This " OUTDATED_NODE);
+        reply_error(session->reply, "ERR " OUTDATED_NODE);
         return false;
     }
     if (cluster == NULL || !map_serves_origin(cluster->map, origin)) {
@@ -287,7 +288,7 @@ struct forward_link *forward_link_to(struct forwarding *forwarding, uint16_t nod
         join_twins(link);
     } else if (cluster->is_outdated(cluster, peer->id)) {
         link->is_denied = true;
-        snprintf(link->trouble, sizeof(link->trouble), "the " OUTDATED_NODE);
+        snprintf(link->trouble, sizeof(link->trouble), OUTDATED_NODE);
     } else if (peer->has_failed) {
         link->is_denied = false;
         link->is_node_failed = true;
@@ -344,7 +345,7 @@ void forward_link_offer(struct session *session, bool has_secret) {
         reply_error(session->reply,
                     "ERR REPLCONF " FORWARD_LINK_WORD " must be the last request in a pipeline");
     } else if (session->args_count == 3) { /* Versions before 0.4.0 name no origin. */
-        reply_error(session->reply, "ERR This " OUTDATED_NODE);
+        reply_error(session->reply, "ERR " OUTDATED_NODE);
     } else if (forward_link_check_origin(session, session->args[4], &origin)) {
         struct offer *offer = memory_alloc(sizeof(*offer));
         *offer = (struct offer){
@@ -539,7 +540,7 @@ void forward_links_cron(struct forwarding *forwarding) {
             end(link, "the entry node is no longer a member of this cluster");
         } else if (!link->is_dialled &&
                    worker->node->cluster->is_outdated(worker->node->cluster, link->origin.node)) {
-            end(link, "the entry " OUTDATED_NODE);
+            end(link, OUTDATED_NODE);
         } else if (awaits_pong && worker->steady_ms - asked_ms > timeout_ms) {
             end(link, "the node is not responding");
         } else if (!awaits_pong && silent_ms >= ping_ms) {
