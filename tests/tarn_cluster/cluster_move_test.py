@@ -461,14 +461,14 @@ class ThroughTheFence(unittest.TestCase):
     def write_slowly(self, program: str, threads: str) -> None:
         """Sends a pipeline in parts. Another client tries to write behind each part."""
         wire, other = self.connect(program, "--io-threads", threads)
-        real = getattr(wire, "_socket")
+        real = wire.connection.socket
 
         def trickle(request: bytes) -> None:
             for at in range(0, len(request), 100):
                 real.sendall(request[at:at + 100])
                 other.ask_each([("INCR", "stray")])
         slow = mock.Mock(sendall=lambda request: senders.submit(trickle, request))
-        with ThreadPoolExecutor(1) as senders, mock.patch.object(wire, "_socket", slow):
+        with ThreadPoolExecutor(1) as senders, mock.patch.object(wire.connection, "socket", slow):
             replies = write_through(wire, Link(wire.address, Access()), [("INCR", "own")] * 300)
         self.assertEqual(replies, list(range(1, 301)))
         self.assertIsNone(other.ask("GET", "stray"))
