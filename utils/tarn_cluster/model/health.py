@@ -29,12 +29,15 @@ class HealthWarning(NamedTuple):
 
 def parse_health(info: Mapping[str, str]) -> dict[str, HealthWarning]:
     """Returns the warnings by their codes. Without INFO health, these are only the ones of INFO cluster."""
-    if CHECKED in info:
-        found = (HealthWarning(name.removeprefix(PREFIX), *value.split(SEPARATOR)[:5])
-                 for name, value in info.items() if name.startswith(PREFIX))
-    else:
-        found = _of_redis(info) if "redis_version" in info and "tarn_version" not in info else _of_cluster(info)
-    return {warning.code: warning for warning in found}
+    is_redis = "redis_version" in info and "tarn_version" not in info
+    parse = _of_rules if CHECKED in info else _of_redis if is_redis else _of_cluster
+    return {warning.code: warning for warning in parse(info)}
+
+
+def _of_rules(info: Mapping[str, str]) -> Iterator[HealthWarning]:
+    for name, value in info.items():
+        if name.startswith(PREFIX):
+            yield HealthWarning(name.removeprefix(PREFIX), *value.split(SEPARATOR)[:5])
 
 
 def _of_cluster(info: Mapping[str, str]) -> Iterator[HealthWarning]:

@@ -252,8 +252,17 @@ def _of_absence(cluster: Cluster, node: Node, needs_recovery: bool) -> Iterator[
         yield Finding(Trouble.NODE_ISOLATED, f"{node.address} runs, but the other nodes do not hear from it", CHECK_BUS)
     elif node.failed and not node.slots:
         yield Finding(Trouble.NODE_FAILED, f"{node.address} has failed",
-                      either("restart the node", "if it is permanently lost: "
-                             + (cluster.suggest("recover") if needs_recovery else cluster.suggest("remove", node.address))))
+                      either("restart the node", *_without(cluster, node, needs_recovery)))
+
+
+def _without(cluster: Cluster, node: Node, needs_recovery: bool) -> List[str]:
+    """Returns the ways to continue after the loss of a node, as in docs/failures.md."""
+    if needs_recovery:
+        return ["if it is permanently lost: " + cluster.suggest("recover")]
+    has_peers = any(other.peers_state for other in cluster.nodes.values())
+    return ["if only its data is gone, start an empty node at the same address" if has_peers else
+            "to let an empty node take its place: " + cluster.suggest("replace", node.address, "HOST:PORT"),
+            "if it is permanently lost, and the cluster is to continue without it: " + cluster.suggest("remove", node.address)]
 
 
 def _of_nodes(cluster: Cluster) -> Iterator[Finding]:

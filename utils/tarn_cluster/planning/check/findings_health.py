@@ -29,6 +29,8 @@ def _more_capacity(option: str) -> Remedy:
         higher = "raise the limit: " + cluster.suggest("config", "set", option, "SIZE")
         if cluster.is_single:
             return higher
+        if any(node.peers_state for node in cluster.nodes.values()):
+            return either(higher, "or add a shard. Extend cluster-peers, start the new nodes, and run: " + cluster.suggest("rebalance"))
         replicas = min((len(shard) - 1 for shard in cluster.shards if shard[0].slots), default=0)
         return either(higher, "or add a shard: " + cluster.suggest("add", "HOST:PORT", *["--with-replica", "HOST:PORT"] * replicas))
     return remedy

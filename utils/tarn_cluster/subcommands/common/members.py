@@ -12,6 +12,7 @@ from ...connection.link import Access, Address, Link, LoadingError, NodeError, R
 from ...connection.suggestion import suggest
 from ...model.cluster import VOTERS_LEAST, Cluster, read_cluster
 from ...model.database_set import DatabaseSet, databases_text, sharded_in, threshold_of
+from ...model.health import parse_health
 from ...model.jobs import find_dialect
 from ...model.node import (Node, Place, count_text, database_keys, online_ids, own_row, owners_of, parse_info, read_nodes,
                            read_sites)
@@ -220,8 +221,7 @@ def _wait_for_group(links: Sequence[Link], has_replicas: bool, standby: Sequence
 
     def is_whole(link: Link) -> bool:
         info = parse_info(link.text("INFO", "cluster"))
-        counts = dict(pair.partition("=")[::2] for pair in info.get("tarn_cluster_weaknesses", "").split(","))
-        return (all(counts.get(kind, "0") == "0" for kind in passing)
+        return (parse_health(info).keys().isdisjoint(passing)
                 and (not wants_voters or int(info["tarn_cluster_voters"]) >= VOTERS_LEAST))
     wait_until("the nodes have chosen their voters", lambda: all(map(is_whole, [*links, *standby])))
     if not wants_voters:
