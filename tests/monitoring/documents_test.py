@@ -21,6 +21,7 @@ HEALTHY = {
     "tarn_clock_seconds": "1+60",
     "tarn_workers": "4+0",
     "redis_uptime_in_seconds": "90000+60",
+    'tarn_worker_silent_seconds{worker="0"}': "1+0",
     "redis_rejected_connections_total": "5+0",
     'tarn_wait_seconds_sum{cause="log"}': "0+1",
     'tarn_wait_seconds_count{cause="log"}': "0+1000",
@@ -77,6 +78,7 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnFilesMissing": ("tarn_files_missing", "1+0"),
     "TarnFilesDeleted": ("tarn_file_losses_total", "1+1"),
     "TarnClockSkew": ("tarn_clock_seconds", "40+60"),
+    "TarnWorkerStuck": ('tarn_worker_silent_seconds{worker="0"}', "0+60"),
     "TarnConnectionsRejected": ("redis_rejected_connections_total", "5+1"),
     "TarnCommandsWaiting": ('tarn_wait_seconds_count{cause="log"}', "0+2"),
     "TarnHotKey": ("tarn_hot_key_commands_per_second", "50000+0"),
@@ -105,7 +107,7 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
 }
 # For each alert of the health rules, one of its codes. tests/unit/core/health tests their thresholds.
 RULES = {
-    "TarnCertificateExpiring": "certificate_expiring", "TarnWorkerStuck": "worker_stuck", "TarnClientsNearLimit": "clients_near_limit",
+    "TarnCertificateExpiring": "certificate_expiring", "TarnClientsNearLimit": "clients_near_limit",
     "TarnMemoryNearLimit": "memory_low", "TarnReplicaTooSmall": "replica_too_small", "TarnContainerMemory": "container_unguarded",
     "TarnColdKeysFillMemory": "cold_keys_fill_memory", "TarnColdNearLimit": "cold_low", "TarnLogNearLimit": "log_near_limit",
     "TarnDiskLow": "disk_space", "TarnReplicaLagging": "replica_lagging", "TarnReplicaLinkDown": "replica_disconnected",

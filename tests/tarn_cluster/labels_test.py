@@ -70,6 +70,7 @@ class Rules(unittest.TestCase):
         for info, status, text in (({"tarn_rules_checked": "1"}, 0, "^All is well.$"),
                                    (line("note"), 0, r"^Note: it is odd \(10.0.0.1:7000\): by 3 \[later\]. Fix it.\nNo other"),
                                    (line("warning"), 1, r"^It is odd \(10.0.0.1:7000\): by 3 \[later\]\n    fix it$"),
+                                   ({"tarn_version": "0.5.0", "tarn_cluster_weaknesses": "disk_full=1"}, 1, r"\[disk_full\]"),
                                    ({"tarn_version": "0.5.0"}, 0, "of 10.0.0.1:7000 were not checked.*\nNo other")):
             pair, run = cluster(PAIR), mock.Mock()
             pair.nodes[A].info = info

@@ -16,19 +16,26 @@ struct span cluster_warning_take(struct span *text, const char *separator) {
     return whole;
 }
 
-bool cluster_warning_find(struct span info, const char *code, struct span *sentence) {
-    struct span sentences = info_find(info, "tarn_cluster_weakness");
-    const struct span problem = info_find(info, "tarn_cluster_problem");
-    if (problem.length > 0) {
-        *sentence = cluster_warning_take(&sentences, WEAKNESS_SEPARATOR);
-        if (span_is(problem, code)) {
+struct cluster_warnings cluster_warnings_read(struct span info) {
+    return (struct cluster_warnings){
+        .problem = info_find(info, "tarn_cluster_problem"),
+        .sentences = info_find(info, "tarn_cluster_weakness"),
+        .counts = info_find(info, "tarn_cluster_weaknesses"),
+    };
+}
+
+bool cluster_warning_find(struct cluster_warnings warnings, const char *code,
+                          struct span *sentence) {
+    if (warnings.problem.length > 0) {
+        *sentence = cluster_warning_take(&warnings.sentences, WEAKNESS_SEPARATOR);
+        if (span_is(warnings.problem, code)) {
             return true;
         }
     }
-    struct span counts = info_find(info, "tarn_cluster_weaknesses");
-    for (struct span kind, count; info_take_pair(&counts, &kind, &count);) {
+    for (struct span kind, count;
+         warnings.counts.length > 0 && info_take_pair(&warnings.counts, &kind, &count);) {
         if (!span_is(count, "0")) {
-            *sentence = cluster_warning_take(&sentences, WEAKNESS_SEPARATOR);
+            *sentence = cluster_warning_take(&warnings.sentences, WEAKNESS_SEPARATOR);
             if (span_is(kind, code)) {
                 return true;
             }

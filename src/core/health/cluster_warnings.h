@@ -10,9 +10,18 @@
 
 #include "base/span.h"
 
+/* The three fields. They refer to the text of INFO. */
+struct cluster_warnings {
+    struct span problem;
+    struct span sentences;
+    struct span counts;
+};
+
+struct cluster_warnings cluster_warnings_read(struct span info);
 /* Returns whether INFO has the warning or problem with this code. `sentence` becomes its text,
  * which is empty if INFO had no space for it. */
-[[nodiscard]] bool cluster_warning_find(struct span info, const char *code, struct span *sentence);
+[[nodiscard]] bool cluster_warning_find(struct cluster_warnings warnings, const char *code,
+                                        struct span *sentence);
 /* Removes the part before the first `separator` from `text`, and returns that part. Without a
  * separator, the part is the whole text. */
 struct span cluster_warning_take(struct span *text, const char *separator);

@@ -73,7 +73,7 @@ CONDITION(health_has_unowned_slots, rule, facts, detail) {
     if (facts->map == nullptr || facts->map->slots_owned == SLOTS ||
         has_value(facts, "cluster_peers_state", "waiting") ||
         has_value(facts, "cluster_peers_state", "removed") ||
-        cluster_warning_find(facts->info, "no_map", &sentence)) {
+        cluster_warning_find(cluster_warnings_read(facts->info), "no_map", &sentence)) {
         return false;
     }
     buffer_format(detail, "%u of %u", SLOTS - facts->map->slots_owned, SLOTS);
@@ -327,7 +327,7 @@ CONDITION(health_lacks_primary, rule, facts, detail) {
     struct span sentence = {};
     return number_of(facts, "master_link_down_since_seconds") > rule->threshold &&
            number_of(facts, "master_sync_in_progress") == 0 &&
-           !cluster_warning_find(facts->info, "home_unreachable", &sentence);
+           !cluster_warning_find(cluster_warnings_read(facts->info), "home_unreachable", &sentence);
 }
 
 CONDITION(health_is_syncing, rule, facts, detail) {

@@ -5,10 +5,10 @@
 
 /* Completes the finding from a sentence of the cluster member, if that reports the rule. The
  * sentence of a warning is "TITLE (NAMES): ADVICE", and that of a problem is only advice. */
-static bool take_reported(const struct health_rule *rule, const struct health_facts *facts,
+static bool take_reported(const struct health_rule *rule, struct cluster_warnings warnings,
                           struct health_finding *finding) {
     struct span sentence = {};
-    if (!cluster_warning_find(facts->info, rule->code, &sentence)) {
+    if (!cluster_warning_find(warnings, rule->code, &sentence)) {
         return false;
     }
     if (span_starts_with(sentence, finding->title)) {
@@ -21,6 +21,7 @@ static bool take_reported(const struct health_rule *rule, const struct health_fa
 }
 
 void health_find(const struct health_facts *facts, health_found found, void *context) {
+    const struct cluster_warnings warnings = cluster_warnings_read(facts->info);
     struct buffer detail = BUFFER_EMPTY;
     for (const struct health_rule *rule = health_rules; rule < health_rules + health_rules_count;
          rule++) {
@@ -34,7 +35,7 @@ void health_find(const struct health_facts *facts, health_found found, void *con
         buffer_clear(&detail);
         if (rule->applies != nullptr && rule->applies(rule, facts, &detail)) {
             finding.severity = rule->is_note_if_applies ? HEALTH_NOTE : rule->severity;
-        } else if (facts->map == nullptr || !take_reported(rule, facts, &finding)) {
+        } else if (!take_reported(rule, warnings, &finding)) {
             continue;
         }
         finding.detail = buffer_span(&detail);

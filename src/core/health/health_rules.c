@@ -215,7 +215,7 @@ const struct health_rule health_rules[] = {
     /* The process. */
     {CRITICAL("worker_stuck", "A worker is not responding",
               "a long-running command or script is blocking its clients"),
-     .applies = health_has_stuck_worker, OWN_ALERT("TarnWorkerStuck", "10s")},
+     .applies = health_has_stuck_worker, .alert = "TarnWorkerStuck"},
     {WARNING("loading", "The data is being loaded",
              "clients receive LOADING errors until loading is complete"),
      IF_POSITIVE("loading")},

@@ -155,12 +155,12 @@ static const char *state_of(const struct replication_link *link) {
     return link->waits || link->stage <= FEED_WANT ? "wait_bgsave" : "send_bulk";
 }
 
-/* Appends the line of INFO about one replica: "slave0:ip=...". */
 /* Returns the age of the oldest write that the replica has not applied. */
 static int64_t lag_ms_of(const struct feed_figures *feed) {
     return feed->behind_ms == 0 ? 0 : now_ms() - feed->behind_ms;
 }
 
+/* Appends the line of INFO about one replica: "slave0:ip=...". */
 static void append_replica(struct buffer *info, uint32_t number,
                            const struct replication_link *link, uint64_t end) {
     const struct feed_figures *feed = &link->figures;

@@ -27,11 +27,11 @@ class HealthWarning(NamedTuple):
         return f"{self.title}: {self.advice}." if self.advice else f"{self.title}."
 
 
-def parse_health(info: Mapping[str, str]) -> dict[str, HealthWarning]:
+def parse_health(info: Mapping[str, str], options: Mapping[str, str] | None = None) -> dict[str, HealthWarning]:
     """Returns the warnings by their codes. Without INFO health, these are only the ones of INFO cluster."""
     is_redis = "redis_version" in info and "tarn_version" not in info
-    parse = _of_rules if CHECKED in info else _of_redis if is_redis else _of_cluster
-    return {warning.code: warning for warning in parse(info)}
+    found = _of_rules(info) if CHECKED in info else _of_redis(info, options or {}) if is_redis else _of_cluster(info)
+    return {warning.code: warning for warning in found}
 
 
 def _of_rules(info: Mapping[str, str]) -> Iterator[HealthWarning]:
@@ -51,18 +51,19 @@ def _of_cluster(info: Mapping[str, str]) -> Iterator[HealthWarning]:
                             advice=sentences.pop(0))
     for code, sentence in zip(codes, sentences or codes):
         title, _, advice = sentence.removesuffix(".").partition(": ")
-        yield HealthWarning(code, "warning", "cluster", title, advice=advice)
+        yield HealthWarning(code, "warning", "node" if code == "cannot_reconnect" else "cluster", title, advice=advice)
 
 
-def _of_redis(info: Mapping[str, str]) -> Iterator[HealthWarning]:
+def _of_redis(info: Mapping[str, str], options: Mapping[str, str]) -> Iterator[HealthWarning]:
     """Redis and Valkey have no health rules, so only the failures that their INFO states are found."""
     limit = int(info.get("maxmemory", 0))
+    down_seconds = int(info.get("master_link_down_since_seconds", 0))    # -1: it has never had a connection
     for code, title, applies in (
             ("log_fails", "The append-only file cannot be written", info.get("aof_last_write_status") == "err"),
             ("snapshot_failed", "The last snapshot failed", info.get("rdb_last_bgsave_status") == "err"),
             ("memory_low", "Memory is full",
              info.get("maxmemory_policy") == "noeviction" and 0 < limit <= int(info.get("used_memory", 0))),
             ("replica_disconnected", "The replica has no connection to its primary",
-             info.get("master_link_down_since_seconds", "0") != "0" and info.get("master_sync_in_progress") == "0")):
+             not 0 <= down_seconds <= int(options.get("repl-ping-replica-period", 0)) and info.get("master_sync_in_progress") == "0")):
         if applies:
             yield HealthWarning(code, "critical", "node", title, advice="check its server log")

@@ -120,7 +120,7 @@ class Node:  # pylint: disable=too-many-instance-attributes
     @property
     def health(self) -> Dict[str, HealthWarning]:
         """The node's health warnings, by their codes."""
-        return parse_health(self.info)
+        return parse_health(self.info, self.options)
 
     def warns(self, code: str) -> bool:
         """Whether the node reports this health warning, such as no_majority."""

@@ -58,6 +58,11 @@ static const char *const info_names[] = {
     "tcp_port",
     "uptime_in_seconds",
     "used_memory",
+    /* The web UI of a 0.5.0 node judges other nodes by these. */
+    "aof_last_write_status",
+    "rdb_last_bgsave_status",
+    "tarn_files_missing",
+    "tarn_log_is_at_max",
 };
 
 bool page_command_is_offered(const struct command_entry *command) {

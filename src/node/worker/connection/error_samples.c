@@ -6,6 +6,7 @@
 #include "node/worker/state/connection.h"
 #include "node/worker/state/worker.h"
 
+#include <ctype.h>
 #include <stdio.h>
 
 /* At most this much of a text decides its kind. */
@@ -81,7 +82,8 @@ static size_t harmless_length(struct span text, const struct command_entry *comm
         return text.length;
     }
     for (size_t at = 0; at < text.length; at++) {
-        if (is_quotation_mark(text.bytes[at])) {
+        const bool is_in_word = at > 0 && isalpha((unsigned char)text.bytes[at - 1]); /* Can't */
+        if (is_quotation_mark(text.bytes[at]) && !is_in_word) {
             if (!quotes_name(text, at, command)) {
                 return at;
             }

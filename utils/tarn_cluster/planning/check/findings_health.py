@@ -12,7 +12,7 @@ from .trouble import Finding, Trouble, either
 
 # The remedies of these warnings depend on the whole cluster, so other modules report them.
 REPORTED_ELSEWHERE = frozenset({
-    "no_map", "two_clusters", "no_majority", "shard_down", "disk_full", "half_moved", "few_voters", "voters_together",
+    "no_map", "two_clusters", "no_majority", "shard_down", "half_moved", "few_voters", "voters_together",
     "single_copy", "one_zone", "one_host", "users_differ", "options_differ", "home_unreachable", "site_awaits_contact",
     "switchover_unfinished", "no_standby_copy", "few_standby_nodes", "fenced", "superseded", "drill_suspected",
     "waiting_for_peers", "removed", "unowned_slots", "node_failed", "no_successor", "migration_retried", "loading",
@@ -60,6 +60,7 @@ REMEDIES: dict[str, tuple[Trouble, Remedy | None]] = {
     "raft_log_fails": (Trouble.OTHER_WARNING, lambda _, node: f"check the disk and the server log of {node.address}"),
     "disk_fails": (Trouble.DISK_HANGS, _check_disk()),
     "disk_low": (Trouble.DISK_LOW, lambda *_: "free up disk space on the node"),
+    "disk_full": (Trouble.DISK_FULL, _free_log_space),
     "writes_refused": (Trouble.DISK_FULL, _free_log_space),
     "log_near_limit": (Trouble.OTHER_WARNING, _free_log_space),
     "log_fails": (Trouble.DISK_FAILS, _check_disk()),
@@ -87,11 +88,12 @@ REMEDIES: dict[str, tuple[Trouble, Remedy | None]] = {
 
 def health_warnings(cluster: Cluster) -> dict[HealthWarning, list[Node]]:
     """Returns each warning with the nodes that report it. A node that is cut off from the asked node's site has an
-    outdated view of the cluster, and a loading node has a finding of its own."""
+    outdated view of the cluster, a node of 0.5.0 only repeats that of newer ones, and a loading node has its own finding."""
     found: dict[HealthWarning, list[Node]] = {}
+    has_rules = any(CHECKED in node.info for node in cluster.nodes.values())
     for node in sorted(cluster.nodes.values(), key=lambda node: node.address):
         health = node.health
-        is_outdated = "home_unreachable" in health and not cluster.is_cut_off
+        is_outdated = "home_unreachable" in health and not cluster.is_cut_off or has_rules and CHECKED not in node.info
         for warning in health.values():
             if not (is_outdated if warning.scope == "cluster" else node.is_loading):
                 found.setdefault(warning, []).append(node)
@@ -106,12 +108,17 @@ def describe(warning: HealthWarning, nodes: list[Node]) -> str:
 
 def of_health(cluster: Cluster) -> Iterator[Finding]:
     """Yields a finding for each warning, critical ones first."""
-    for warning, nodes in sorted(health_warnings(cluster).items(), key=lambda item: item[0].severity != "critical"):
-        if warning.severity != "note" and warning.code not in REPORTED_ELSEWHERE:
+    warnings = health_warnings(cluster)
+    # A node's own report of its disk says more than the cluster's.
+    is_disk_known = any(warning.code in ("writes_refused", "log_fails", "snapshot_failed") for warning in warnings)
+    skipped = REPORTED_ELSEWHERE | ({"disk_full", "disk_fails"} if is_disk_known else set())
+    for warning, nodes in sorted(warnings.items(), key=lambda item: item[0].severity != "critical"):
+        if warning.severity != "note" and warning.code not in skipped:
             kind, remedy = REMEDIES.get(warning.code, (Trouble.OTHER_WARNING, None))
             # Only the advice of these two says what has failed.
             cause = f": {warning.advice}" if warning.code in ("cannot_reconnect", "raft_log_fails") else ""
-            yield Finding(kind, describe(warning, nodes) + cause, remedy(cluster, nodes[0]) if remedy else warning.advice)
+            yield Finding(kind, describe(warning, nodes) + cause,
+                          either(*dict.fromkeys(remedy(cluster, node) for node in nodes)) if remedy else warning.advice)
 
 
 def health_notes(cluster: Cluster) -> list[str]:

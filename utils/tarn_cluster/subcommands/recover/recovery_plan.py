@@ -73,7 +73,9 @@ def make_plan(found: Survivors) -> RecoveryPlan:
     if found.returned:
         raise _old_nodes_error(found)
     if fenced := next((view.node for view in found.views if view.node.fence), None):
-        raise NodeError(f"{fenced.address} must be stopped first. It reports: {fenced.fence}")
+        raise NodeError(f"{fenced.address} must be stopped first. It reports: {fenced.fence}" + (
+            "" if "tarn_cluster_problem" in fenced.info else
+            "\nIf that asks for `recover`, first restart the node with this version of Tarn, which says more precisely what is wrong."))
     if sum(view.leads for view in found.views) > 1 or any(view.node.warns("two_clusters") for view in found.views):
         for node in found.cluster.nodes.values():
             _require_disk(node, "must save the new cluster topology")

@@ -35,6 +35,8 @@ class RemovalRun(TopologyRun):
         leaving = _shard_of(cluster, node) if self.args.shard else [node]
         node = leaving[0]
         _check_removable(cluster, leaving)
+        if any(move.target == node.id for move in self._begun):
+            raise NodeError(f"an unfinished slot migration has copied keys to {node.address}. First run: {cluster.suggest('heal')}")
         has_slots = bool(node.slots) or any(move.source == node.id for move in self._begun)
         moves = self._plan_drain(cluster, node, not self.args.shard) if has_slots else []
         self._announce_removal(cluster, leaving)
@@ -93,7 +95,9 @@ class RemovalRun(TopologyRun):
                             f"removed. See {cluster.suggest('status')}")
         refuse_stray_keys(cluster, leaving[0])
         if not self.args.shard:
-            self._place_anew([copy.id for copy in cluster.nodes.values() if copy.primary_id == leaving[0].id], leaving[0])
+            # The planned replicas may already have followed the last slot to its new owner.
+            self._place_anew([copy.id for copy in cluster.nodes.values()
+                              if copy.primary_id == leaving[0].id or copy.id in self._places], leaving[0])
         forget(cluster, *reversed(leaving))
 
     def _advise(self, removed: Sequence[Node]) -> None:
