@@ -15,7 +15,7 @@
  *  4. A tunnel acts as any user. So the owner accepts a link only from a peer that has proved
  *     cluster-secret, or, without a secret, from a user with all rights, for as long as it has
  *     them.
- *  5. The entry node names its origin, and the owner serves only members (map_origin.h). 
+ *  5. The entry node names its origin, and the owner serves only members (map_origin.h).
  *  6. Neither end accepts a node whose version is too old. The bus tells the versions.
  *
  * Thread: the worker's.

@@ -210,9 +210,7 @@ enum flight_refusal replica_reads_take_reply(struct inlet *inlet, const struct r
         return refusal;
     }
     if (refusal == FLIGHT_NOT_HERE || refusal == FLIGHT_UNFIT) {
-        /* Versions without reply budgets also lack replica reads. */
-        const bool refuses_all = refusal == FLIGHT_UNFIT || !inlet->to->mux.has_budgets;
-        fall_back(inlet, refuses_all ? REPLICA_READS_REFUSED_MS : 0);
+        fall_back(inlet, refusal == FLIGHT_UNFIT ? REPLICA_READS_REFUSED_MS : 0);
         return FLIGHT_NOT_HERE;
     }
     if (reply->buffer.bytes[0] == '-') {

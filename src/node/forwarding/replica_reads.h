@@ -4,7 +4,7 @@
  *
  * Invariants
  *  1. A flight with TUNNEL_REPLICA has only reads, so it can be abandoned at any time.
- *  2. The replica decides whether it is fit to serve. An earlier version always refuses.
+ *  2. The replica decides whether it is fit to serve.
  *  3. If a replica refuses, stalls or disconnects, the primary gets the request at once. The worker
  *     then leaves that replica out for a while. A standby site tries its other replicas first.
  *

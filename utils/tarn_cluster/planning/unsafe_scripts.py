@@ -219,8 +219,6 @@ def _unshard_steps(cluster: Cluster, databases: str) -> List[str]:
     owners = _owners(cluster)
     text = (f"To keep these scripts working, unshard database {databases}"
             f"{'' if len(owners) > 1 else ' before a second shard gets slots'}. Its clients must then use the standalone port.")
-    if outdated := [node.address for node in cluster.nodes.values() if not node.problem and AT_RISK not in node.info]:
-        text += f" Upgrade {named(outdated)} first."
     steps = [cluster.suggest("databases", "--unshard", databases)]
     if len(owners) > 1:
         text += f" These steps need enough memory on the shard of {owners[0].address} for all of the cluster's data."

@@ -182,13 +182,17 @@ static void add_option(struct cluster_plan *plan, const struct option *row, stru
     config_complete_value(plan->server->config, row,
                           find_planned(plan, &planned) ? &planned.value : NULL, text, &value);
     change.value = buffer_span(&value);
+    /* All members know the word, so the change need not wait for the level that this asks for. */
+    struct buffer ignored = BUFFER_EMPTY;
     if (span_is(change.name, "write-quorum") && span_is(change.value, "auto") &&
-        atomic_load(&plan->server->node.features.known) < FEATURES_DEFAULTS) {
+        features_ask(&plan->server->node.features, FEATURES_DEFAULTS, &ignored) ==
+            FEATURES_REFUSED) {
         plan_refuse(plan, "Cannot store write-quorum auto in the cluster, because some nodes run a "
                           "version before 0.6.0 or are down. Upgrade or start them first");
     } else {
         add_change(plan, change);
     }
+    buffer_free(&ignored);
     buffer_free(&value);
 }
 

@@ -143,11 +143,10 @@ static void gathering_end(struct gathering *gathering) {
     memory_free(gathering);
 }
 
-/* Answers without the missing reports. A node of an earlier version skips a memory question but
- * answers the others, so it does not count as silent for that. */
+/* Answers without the missing reports. */
 static void gathering_is_due(void *context) {
     struct gathering *gathering = context;
-    for (size_t i = 0; gathering->kind == PAGE_QUESTION && i < MAP_NODES_MAX; i++) {
+    for (size_t i = 0; i < MAP_NODES_MAX; i++) {
         gathering->page->is_silent[i] |= gathering->is_awaited[i];
     }
     gathering_end(gathering);

@@ -8,7 +8,7 @@
  *     workers nothing, and is answered while they are stuck.
  *  2. Each node checks the user's name and password by itself, and applies its own rules.
  *  3. A request waits at most PAGE_PATIENCE_MS for other nodes. It does not wait for a node that
- *     has left the last question unanswered, such as a node of an earlier version.
+ *     has left the last question unanswered, such as one without metrics-port.
  *
  * Lifecycle: with the listener. Thread: the listener's, but for the last three functions.
  */

@@ -1,5 +1,5 @@
 /* Page message: the body of a BUS_PAGE frame. The node that serves the page asks each other node
- * for its report. Earlier versions skip the frame, and so never answer.
+ * for its report.
  *
  *   OFFSET  SIZE  MEANING
  *   0       1     enum page_message_kind
@@ -22,7 +22,7 @@ enum page_message_kind {
     PAGE_QUESTION = 1,
     PAGE_ANSWER = 2,
     PAGE_LETTERS = 3,
-    PAGE_MEMORY_QUESTION = 4, /* has the fields of a question; versions before 0.4.0 skip it */
+    PAGE_MEMORY_QUESTION = 4, /* has the fields of a question */
 };
 
 /* A request for a report, with the login that each node checks against its own users. */

@@ -17,7 +17,6 @@ void features_limit_cluster(struct features *features, const struct features_lim
     mutex_lock(&features->mutex);
     features->cluster = *limit;
     atomic_store(&features->agreed, limit->used);
-    atomic_store(&features->known, limit->known);
     /* The cluster has not agreed on the oldest level yet, or the node is in another cluster now. */
     if (limit->used < atomic_load(&features->allowed)) {
         atomic_store(&features->allowed, limit->used);

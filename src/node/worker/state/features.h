@@ -26,7 +26,6 @@ struct features_limit {
 struct features {
     atomic_uint allowed; /* commands have been allowed to write levels up to this one */
     atomic_uint agreed;  /* the level that the cluster has agreed on; 0 without a cluster */
-    atomic_uint known;   /* the level that all nodes of the cluster have announced */
     atomic_uint wanted;  /* a command waits for this level */
     struct mutex mutex;
     struct features_limit cluster;

@@ -127,11 +127,9 @@ class ServerRestore(Restore):
                 self.restored += size - int(link.ask("DBSIZE"))
 
     def _must_carry_expiries(self, link: Link) -> bool:
-        """Whether the database has keys that expire, and MIGRATE would not keep their moments. Tarn keeps them
-        since the version that has atomic moves."""
+        """Whether the database has keys that expire, and MIGRATE would not keep their moments. Tarn keeps them."""
         info = parse_info(link.text("INFO"))
-        is_exact = self._is_tarn and not self._carries_all and "tarn_version" in info \
-            and link.ask("COMMAND", "INFO", "cluster|migration") != [None]
+        is_exact = self._is_tarn and not self._carries_all and "tarn_version" in info
         return not is_exact and ",expires=0," not in info.get(f"db{self._database}", "")
 
     @property

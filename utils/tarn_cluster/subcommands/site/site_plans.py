@@ -79,26 +79,15 @@ def writable(shard: SiteShard) -> List[Node]:
 
 
 def _epoch(shard: SiteShard, node: Node) -> int:
-    """Returns the epoch of the node's history, or 0 if unknown. Before 0.4.0, only nodes with `appendonly yes` show it."""
-    return max(other.number("tarn_site_history_epoch") or int(other.info.get("tarn_log_history", "").partition(":")[0] or 0)
-               for other in running(shard) if _share_history(node, other))
-
-
-def _is_predictable(shard: SiteShard) -> bool:
-    """Whether the tool knows the order of the candidates' histories."""
-    nodes = list(filter(is_candidate, running(shard)))
-    return all(_epoch(shard, node) for node in nodes) or all(_share_history(node, nodes[0]) for node in nodes)
+    """Returns the epoch of the node's history, or 0 if it has no WAL yet."""
+    return max(other.number("tarn_site_history_epoch") for other in running(shard) if _share_history(node, other))
 
 
 def _recency(shard: SiteShard, node: Node) -> Tuple[float, ...]:
-    """Returns a key that sorts the newest copy last, like is_newer() in site_promotion.c. Without epochs, the lag is the
-    best guess, because it keeps growing in an abandoned history."""
-    epoch, offset = _epoch(shard, node), node.number("slave_repl_offset")
-    if _is_predictable(shard):
-        is_saving = all(_awaits_rescue(other) for other in running(shard) if _share_history(node, other))
-        return epoch >= EPOCH_FLOOR_STEP or not is_saving, epoch, offset
-    lags = [lag.seconds for other in running(shard) if _share_history(node, other) and (lag := lag_of(other))]
-    return -min(lags, default=float("inf")), offset
+    """Returns a key that sorts the newest copy last, like is_newer() in site_promotion.c."""
+    epoch = _epoch(shard, node)
+    is_saving = all(_awaits_rescue(other) for other in running(shard) if _share_history(node, other))
+    return epoch >= EPOCH_FLOOR_STEP or not is_saving, epoch, node.number("slave_repl_offset")
 
 
 def _best_copy(shard: SiteShard) -> Optional[Node]:
@@ -147,10 +136,8 @@ def _other_histories(shard: SiteShard) -> Iterator[str]:
     best = _best_copy(shard)
     for node in running(shard):
         if best and node.keys and not _share_history(node, best):
-            fate = ("It first saves what the new primary lacks, in a rescue snapshot or in divergence files"
-                    if "tarn_rescue_files" in node.info else "Its version saves no rescue snapshot, so back it up first")
             yield (f"{node.address} has {count_text(node.keys, 'key')} from another history of {shard.title}, and will "
-                   f"replace them. {fate}.")
+                   "replace them. It first saves what the new primary lacks, in a rescue snapshot or in divergence files.")
 
 
 def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
@@ -168,9 +155,6 @@ def _risks(cluster: Cluster, site: str, other: str) -> Iterator[str]:
         yield from (f"{text}." for node in running(shard) for text in (disk_problem(node), memory_shortage(node)) if text)
         yield from _passed_over(shard)
         yield from _other_histories(shard)
-        if not _is_predictable(shard):
-            yield (f"The copies of {shard.title} have different histories, and older nodes do not show which is the latest. "
-                   "The nodes may choose another primary than this plan.")
         if 0 < len(writable(shard)) < shard.quorum:
             yield (f"Writes to {shard.title} need {shard.quorum} nodes, but {site} has {len(writable(shard))}. They fail "
                    "until you add nodes, or lower write-quorum and min-replicas-to-write.")

@@ -30,7 +30,7 @@
  *   8       2     lowest version that it speaks
  *   10      2     highest: both speak the highest one that both know
  *   12      20    id of the node
- *   32      32    nonce. From 0.4.0 on: the magic again, the sender's process 8, random 16
+ *   32      32    nonce: the magic again, the sender's process 8, random 16
  * Proof: 32 bytes, HMAC-SHA256 by the secret, of a label for the end, and both hellos.
  * Frame
  *   0       4     length of the body, at most BUS_BODY_BYTES_MAX
@@ -64,7 +64,7 @@ enum bus_kind {
     BUS_PUBLICATION_NUMBER = 6, /* bus_order.h */
     BUS_PUBLICATIONS = 7,       /* a batch of bus_publication.h */
     BUS_DUPLICATE = 8, /* flags 1 of duplicate.h, member_briefing.h; the receiver disconnects */
-    BUS_ADDRESS = 9,   /* the two texts of an address_correction; earlier versions skip it */
+    BUS_ADDRESS = 9,   /* the two texts of an address_correction */
 };
 
 /* The body of a ping that asks the peer for a test connection. */
@@ -114,7 +114,7 @@ void bus_link_login_code(const struct bus_link *link, struct span key, bool is_o
 bool bus_link_is_proved(const struct bus_link *link);
 /* Who the other end says to be, once it has greeted; and is, once it has proved it. */
 const struct raft_id *bus_link_peer(const struct bus_link *link);
-/* Returns the `process` in the plan of an authenticated peer, or 0 for an earlier version. */
+/* Returns the `process` in the plan of an authenticated peer. */
 uint64_t bus_link_peer_process(const struct bus_link *link);
 /* Behind "refused: ". NULL: it is not. */
 const char *bus_link_refusal(const struct bus_link *link);

@@ -6,8 +6,6 @@
  * of the next message, as 8 bytes in little-endian order. The sender repeats that frame after it
  * has used relays, and periodically, so that a missed frame has no lasting effect.
  *
- * Earlier versions send no such frames. Messages on their direct links are never dropped.
- *
  * A pure step. Lifecycle: zeroed; bus_order_free().
  */
 #ifndef TARN_MEMBER_BUS_ORDER_H

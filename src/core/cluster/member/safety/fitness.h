@@ -10,8 +10,8 @@
 
 struct member_node;
 
-/* Returns the capacity of the node's last pulse. An earlier version, or a node that is still
- * loading, announces only its maxmemory. The result then has the caller's estimate of the usage,
+/* Returns the capacity of the node's last pulse. A node that is still
+ * loading announces only its maxmemory. The result then has the caller's estimate of the usage,
  * and no step is harmful for it. */
 struct capacity fitness_capacity_of(const struct member_node *node, uint64_t used_bytes);
 

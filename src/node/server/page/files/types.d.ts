@@ -21,7 +21,6 @@ interface NodeReport {
     replicas?: Replica[];
     hot_keys?: HotKey[];
     slow?: SlowCommand[];
-    /** Missing, as all that follows, in the report of an earlier version. */
     forwarding?: ForwardPeer[];
     ordering_losses?: OrderingLoss[];
     disk?: Disk;
@@ -290,7 +289,7 @@ interface Move {
     error: string;
 }
 
-/** One node's line in the response to GET /memory. Earlier versions send none. */
+/** One node's line in the response to GET /memory. */
 interface UsageLine {
     kind: "memory";
     id: string;

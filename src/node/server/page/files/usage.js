@@ -87,7 +87,7 @@ function absence(source, usage, members) {
     if (lines.some((line) => !line.is_allowed)) {
         return forbidden("MEMORY PATTERNS");
     }
-    return remark(source.hasFailed ? "The server did not answer." : "No report. The node is down, has no metrics-port, or runs an earlier version.");
+    return remark(source.hasFailed ? "The server did not answer." : "No report. The node is down, or has no metrics-port.");
 }
 
 /**

@@ -12,7 +12,7 @@
 /* Other moves wait this long, so that they do not interfere with an operator's work. */
 #define LAYOUT_PATIENT_MS 60000
 /* After this multiple of its delay, a shard that lacks a replica takes one from any safe donor.
- * The best donor may run an earlier version, see the nodes differently, or be stuck in a swap. */
+ * The best donor may see the nodes differently, or be stuck in a swap. */
 #define LAYOUT_OVERDUE_FACTOR 2
 /* The longest wait for the full sync of a swap. */
 #define LAYOUT_SYNC_MS_MAX 3600000
