@@ -368,8 +368,8 @@ def own_note(notes: Sequence[Note], latest: Note) -> Optional[Note]:
     if latest.command == "FT.DROPINDEX":    # Without DD, only one shard has a note.
         notes = [note for note in notes if note.arguments == latest.arguments]
     if latest.transaction:
-        return max((note for note in notes if note.transaction == latest.transaction), default=None,
-                   key=lambda note: (note.command == latest.command, note.keys))
+        parts = [note for note in notes if note.transaction == latest.transaction]
+        return max(parts, key=lambda note: (note.command == latest.command, note.keys)) if parts else None
     notes = [note for note in notes if note.flushed_database == latest.flushed_database and not note.transaction
              and _is_same_request(note, latest)]
     return latest_note([note for note in notes if abs(note.time_ms - latest.time_ms) <= _close_ms(latest)])
