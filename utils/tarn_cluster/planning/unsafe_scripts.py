@@ -8,7 +8,7 @@ from typing import Any, Collection, Dict, List, NamedTuple, Optional, Sequence, 
 
 from ..connection.link import NodeError
 from ..model.cluster import READERS, Cluster
-from ..model.node import Node, count_text, named, printable
+from ..model.node import Node, count_text, printable
 from ..model.slots import ANCHOR, Move
 from ..model.times import moment_text
 from .capacity_plans import merge_steps
