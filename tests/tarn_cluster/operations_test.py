@@ -44,5 +44,5 @@ class Operations(unittest.TestCase):
         """An operator searches the page for the words of a line."""
         for heading, pattern in (("Warnings in the log", "src/**/*.c"),
                                  ("Findings of tarn-cluster check", "utils/tarn_cluster/planning/check/*.py")):
-            source = read(pattern)
+            source = read(pattern) + read("src/core/health/*.c")
             self.assertEqual([text for text in quoted_under(heading) if text not in source], [])

@@ -11,7 +11,8 @@ START_TEST(an_answer_is_read_as_it_was_written) {
     ck_assert(handshake_nonce_is_valid(span_of_string(nonce)));
     struct buffer text = BUFFER_EMPTY;
     handshake_write_answer(
-        &text, &(struct handshake_answer){.version = 7, .nonce = span_of_string(nonce)});
+        &text,
+        &(struct handshake_answer){.version = 7, .features = 14, .nonce = span_of_string(nonce)});
     struct handshake_answer read;
     ck_assert(handshake_read_answer(buffer_span(&text), &read));
     ck_assert_uint_eq(read.version, 7);

@@ -438,6 +438,11 @@ END_TEST
 /* Runs port checks on three nodes for 40 seconds. closed[i] lists the nodes to which node i cannot
  * connect, or is NULL if its probes cannot start. */
 static void check_ports(const char *const closed[3], struct member_port_news news) {
+    /* End a running check, which would combine the results of two different networks. */
+    for (size_t i = 0; i < 3; i++) {
+        member_check_port(at(i)->member, (struct member_port_news){.is_crowded = true},
+                          world_clock(at(i)));
+    }
     for (int turn = 0; turn < 400; turn++) {
         pass_ms(100);
         for (size_t i = 0; i < 3; i++) {
