@@ -274,7 +274,7 @@ class Risks(advice.Scenarios):
             self.assertEqual(list(map(set, views)), [expected] * 3, said)
             return True
         for options, expected in ((("maxmemory", 0), {"container_unguarded"}), (("maxmemory", "75mb"), set()),
-                                  (("maxmemory", node.info("used_memory")), {"memory_low"}),
+                                  (("maxmemory", int(node.info("used_memory")) * 21 // 20), {"memory_low"}),
                                   (("maxmemory-policy", "allkeys-lru"), set())):
             node.ask("CONFIG", "SET", *options)
             eventually(partial(agree_on, expected))

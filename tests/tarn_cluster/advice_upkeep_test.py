@@ -3,6 +3,7 @@
 import errno
 import re
 import struct
+import socket
 from pathlib import Path
 from typing import List
 
@@ -144,6 +145,13 @@ class Redundancy(advice.Scenarios):
         self.config = (*self.config, "availability-zone c")
         self.follow(f"remove {replicas[1]}")
         replicas[1].kill()
+
+    def test_a_node_with_an_endless_script_is_not_to_be_restarted(self) -> None:
+        first, second = self.create(2, "busy-reply-threshold 50", "cluster-node-timeout 60000", shards=2)
+        with socket.create_connection(first.address) as client:
+            client.sendall(b'EVAL "while true do end" 0\r\n')
+            self.run_line(self.advice("SCRIPT KILL", Trouble.NODE_UNREACHABLE, second), {})
+            self.assertIn(b"killed", client.recv(200))
 
     @covers(Trouble.FILE_INVALID, nodes=1)
     def a_config_file_has_a_mistake(self) -> None:

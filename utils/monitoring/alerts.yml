@@ -35,6 +35,14 @@ groups:
         annotations:
           summary: "The clock differs from that of Prometheus by {{ $value | printf \"%.0f\" }} seconds."
           description: "On {{ $labels.instance }}. See TarnClockSkew in docs/operations.md."
+      - alert: TarnWorkerStuck
+        expr: "tarn_worker_silent_seconds > 10"
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Worker {{ $labels.worker }} is blocked by a long-running script or command."
+          description: "On {{ $labels.instance }}. See TarnWorkerStuck in docs/operations.md."
       - alert: TarnConnectionsRejected
         expr: "increase(redis_rejected_connections_total[5m]) > 0"
         for: 0m
@@ -275,14 +283,6 @@ groups:
         annotations:
           summary: "The write quorum is still lowered: the shard has enough nodes again. Run tarn-cluster check for the remedy."
           description: "On {{ $labels.instance }}. See TarnQuorumLowered in docs/operations.md."
-      - alert: TarnWorkerStuck
-        expr: "tarn_health{kind=~\"worker_stuck\"}"
-        for: 10s
-        labels:
-          severity: critical
-        annotations:
-          summary: "A worker is not responding: a long-running command or script is blocking its clients."
-          description: "On {{ $labels.instance }}. See TarnWorkerStuck in docs/operations.md."
       - alert: TarnClientsNearLimit
         expr: "tarn_health{kind=~\"clients_near_limit\"}"
         for: 5m
@@ -308,12 +308,12 @@ groups:
           summary: "The container is near its memory limit: the kernel kills a server that reaches the limit. Raise the limit, or set a lower maxmemory."
           description: "On {{ $labels.instance }}. See TarnContainerMemory in docs/operations.md."
       - alert: TarnMemoryNearLimit
-        expr: "tarn_health{kind=~\"memory_low\"}"
+        expr: "tarn_health{kind=~\"memory_full|memory_low\"}"
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "Memory is nearly full: writes are refused at maxmemory, because maxmemory-policy allows too few keys to be evicted."
+          summary: "Memory is nearly full: writes fail at maxmemory, because maxmemory-policy can evict too few keys. Raise the limit, or delete data."
           description: "On {{ $labels.instance }}. See TarnMemoryNearLimit in docs/operations.md."
       - alert: TarnReplicaTooSmall
         expr: "tarn_health{kind=~\"replica_too_small\"}"

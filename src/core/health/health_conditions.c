@@ -12,8 +12,8 @@
 
 /* Begins the definition of a health_condition. Most conditions use only some of the parameters. */
 #define CONDITION(name, rule, facts, detail)                                                       \
-    bool name([[maybe_unused]] const struct health_rule *rule, const struct health_facts *facts,   \
-              [[maybe_unused]] struct buffer *detail)
+    bool name([[maybe_unused]] const struct health_rule *(rule),                                   \
+              const struct health_facts *(facts), [[maybe_unused]] struct buffer *(detail))
 
 constexpr double PERCENT = 100;
 /* The default of log-segment-size. */
@@ -95,11 +95,14 @@ CONDITION(health_has_failed_nodes, rule, facts, detail) {
     return count > 0;
 }
 
-/* A cluster on a single host is not meant to outlive that host. Different zones are different
- * hosts, though a proxy may give them one address. */
+/* A cluster on a single host is not meant to outlive that host. Nodes in different zones
+ * may share only the address of a proxy, so the cluster member decides in that case. */
 CONDITION(health_has_only_one_host, rule, facts, detail) {
     const struct map *map = facts->map;
     const struct map_facts *first = nullptr;
+    struct span sentence = {};
+    const bool is_reported =
+        cluster_warning_find(cluster_warnings_read(facts->info), rule->code, &sentence);
     bool has_replica = false;
     for (uint16_t i = 0; map != nullptr && i < map->nodes_count; i++) {
         const struct map_facts *node = &map->nodes[i].facts;
@@ -107,7 +110,8 @@ CONDITION(health_has_only_one_host, rule, facts, detail) {
             continue;
         }
         first = first == nullptr ? node : first;
-        if (!placement_is_one_host(first, node) || strcmp(first->zone, node->zone) != 0) {
+        if (!placement_is_one_host(first, node) ||
+            (!is_reported && strcmp(first->zone, node->zone) != 0)) {
             return false;
         }
         has_replica |= !map_is_primary(map, i);
@@ -242,20 +246,38 @@ static bool can_evict(const struct health_facts *facts) {
     return keys - expiring < PERSISTENT_KEYS_SHARE * keys;
 }
 
+static double maxmemory_percent(const struct health_facts *facts) {
+    return percent_of(number_of(facts, "used_memory") -
+                          number_of(facts, "mem_not_counted_for_evict"),
+                      number_of(facts, "maxmemory"));
+}
+
 /* Appends the share of maxmemory in use, and returns whether that exceeds the threshold. */
 static bool fills_maxmemory(const struct health_rule *rule, const struct health_facts *facts,
                             struct buffer *detail) {
-    const double percent =
-        percent_of(number_of(facts, "used_memory") - number_of(facts, "mem_not_counted_for_evict"),
-                   number_of(facts, "maxmemory"));
+    const double percent = maxmemory_percent(facts);
     buffer_format(detail, "it uses %.0f %% of its maxmemory", floor(percent));
     return percent > rule->threshold;
 }
 
 /* Memory is meant to be full while values can go to disk. Tiered storage has its own rules. */
+static bool is_bound_by_maxmemory(const struct health_facts *facts) {
+    return number_of(facts, "tarn_cold_enabled") == 0 && !can_evict(facts);
+}
+
+/* A replica ignores maxmemory. */
+static bool refuses_for_memory(const struct health_facts *facts) {
+    return maxmemory_percent(facts) > PERCENT && has_value(facts, "role", "master");
+}
+
+CONDITION(health_exceeds_maxmemory, rule, facts, detail) {
+    return refuses_for_memory(facts) && fills_maxmemory(rule, facts, detail) &&
+           is_bound_by_maxmemory(facts);
+}
+
 CONDITION(health_fills_maxmemory, rule, facts, detail) {
-    return number_of(facts, "tarn_cold_enabled") == 0 && fills_maxmemory(rule, facts, detail) &&
-           !can_evict(facts);
+    return fills_maxmemory(rule, facts, detail) && !refuses_for_memory(facts) &&
+           is_bound_by_maxmemory(facts);
 }
 
 CONDITION(health_exceeds_maxmemory_as_replica, rule, facts, detail) {

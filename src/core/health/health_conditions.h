@@ -26,8 +26,8 @@ health_condition health_has_stuck_worker, health_has_many_clients, health_has_ex
     health_restarts_often;
 
 health_condition health_fills_container, health_fills_unguarded_container, health_is_unguarded,
-    health_fills_maxmemory, health_exceeds_maxmemory_as_replica, health_fills_cold_storage,
-    health_fills_memory_with_keys;
+    health_exceeds_maxmemory, health_fills_maxmemory, health_exceeds_maxmemory_as_replica,
+    health_fills_cold_storage, health_fills_memory_with_keys;
 
 health_condition health_has_failed_rewrite, health_fills_log, health_fills_disk,
     health_lacks_disk_for_data, health_has_replaced_files, health_is_alone_without_log;

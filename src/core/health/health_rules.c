@@ -39,7 +39,8 @@ const struct health_rule health_rules[] = {
         {
             CRITICAL(
                 "no_majority", "No majority of the voters is reachable",
-                "failover and cluster topology changes are not possible. If the voters' "
+                "failover and cluster topology changes are not possible. Start the missing nodes. "
+                "If the voters' "
                 "addresses have changed, run CLUSTER MEET on one node with each new address. If "
                 "the voters are permanently lost, run tarn-cluster recover"),
             .alert = "TarnClusterWeakness",
@@ -244,9 +245,12 @@ const struct health_rule health_rules[] = {
     {NOTE("maxmemory_missing", "The data can outgrow the container's memory limit",
           "set maxmemory 75%, so that the kernel does not kill the server"),
      .applies = health_is_unguarded},
+    {CRITICAL("memory_full", "Memory is full, so writes are refused",
+              "raise maxmemory, or delete data"),
+     .applies = health_exceeds_maxmemory, .alert = "TarnMemoryNearLimit"},
     {WARNING("memory_low", "Memory is nearly full",
-             "writes are refused at maxmemory, because maxmemory-policy allows too few keys to be "
-             "evicted"),
+             "writes fail at maxmemory, because maxmemory-policy can evict too few keys. Raise the "
+             "limit, or delete data"),
      .applies = health_fills_maxmemory, PERCENT(90), OWN_ALERT("TarnMemoryNearLimit", "5m")},
     {WARNING("replica_too_small", "The replica's data exceeds its maxmemory",
              "as a primary, it would evict keys or reject writes. Raise its maxmemory"),

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Callable, Container, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple
 
-from ..connection.link import (NO_EVICT, Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal, RejectedError,
-                               is_socket_path)
+from ..connection.link import (NO_EVICT, Access, Address, Link, LoadingError, NodeError, PasswordError, Refusal, RefusedError,
+                               RejectedError, is_socket_path)
 from ..connection.suggestion import suggest
 from ..connection.tls import resolve
 from .capacity import capacity_of
@@ -419,6 +419,9 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         node.rejects_login = isinstance(error, PasswordError)
         if isinstance(error, RejectedError) and not access.is_for_backup:
             node.remedy = low_limit_advice(node.address, access)
+        elif isinstance(error, RefusedError) and " BUSY " in node.problem:
+            node.remedy = ("wait for the script, or end it. For a function, use FUNCTION KILL instead: "
+                           + suggest(node.address, access, "redis-cli", "SCRIPT", "KILL"))
         return {}
     finally:
         link.close()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import chain
 from typing import NamedTuple
 
 PREFIX = "tarn_health_"
@@ -28,9 +29,8 @@ class HealthWarning(NamedTuple):
 
 
 def parse_health(info: Mapping[str, str], options: Mapping[str, str] | None = None) -> dict[str, HealthWarning]:
-    """Returns the warnings by their codes. Without INFO health, these are only the ones of INFO cluster."""
-    is_redis = "redis_version" in info and "tarn_version" not in info
-    found = _of_rules(info) if CHECKED in info else _of_redis(info, options or {}) if is_redis else _of_cluster(info)
+    """Returns the warnings by their codes. Without INFO health, these are only the ones of INFO cluster, and plain failures."""
+    found = _of_rules(info) if CHECKED in info else chain(_of_cluster(info), _of_failures(info, options or {}))
     return {warning.code: warning for warning in found}
 
 
@@ -54,15 +54,16 @@ def _of_cluster(info: Mapping[str, str]) -> Iterator[HealthWarning]:
         yield HealthWarning(code, "warning", "node" if code == "cannot_reconnect" else "cluster", title, advice=advice)
 
 
-def _of_redis(info: Mapping[str, str], options: Mapping[str, str]) -> Iterator[HealthWarning]:
-    """Redis and Valkey have no health rules, so only the failures that their INFO states are found."""
-    limit = int(info.get("maxmemory", 0))
+def _of_failures(info: Mapping[str, str], options: Mapping[str, str]) -> Iterator[HealthWarning]:
+    """Redis, Valkey and Tarn 0.5.0 have no table of rules, so only the failures that their INFO states are found."""
+    limit, used = int(info.get("maxmemory", 0)), int(info.get("used_memory", 0)) - int(info.get("mem_not_counted_for_evict", 0))
     down_seconds = int(info.get("master_link_down_since_seconds", 0))    # -1: it has never had a connection
     for code, title, applies in (
-            ("log_fails", "The append-only file cannot be written", info.get("aof_last_write_status") == "err"),
+            ("log_fails", "The append-only log cannot be written", info.get("aof_last_write_status") == "err"),
             ("snapshot_failed", "The last snapshot failed", info.get("rdb_last_bgsave_status") == "err"),
-            ("memory_low", "Memory is full",
-             info.get("maxmemory_policy") == "noeviction" and 0 < limit <= int(info.get("used_memory", 0))),
+            ("files_missing", "Data files were deleted, altered or moved", info.get("tarn_files_missing") == "1"),
+            ("memory_full", "Memory is full, so writes are refused",
+             info.get("maxmemory_policy") == "noeviction" and info.get("tarn_cold_enabled") != "1" and 0 < limit <= used),
             ("replica_disconnected", "The replica has no connection to its primary",
              not 0 <= down_seconds <= int(options.get("repl-ping-replica-period", 0)) and info.get("master_sync_in_progress") == "0")):
         if applies:

@@ -40,6 +40,8 @@ START_TEST(each_rule_of_a_single_server_applies_from_its_threshold) {
         {CONTAINER "901\nmaxmemory:900\n", "container_memory"},
         {FULL "noeviction\n", "memory_low"},
         {"mem_not_counted_for_evict:101\n" FULL "noeviction\n", ""},
+        {"role:master\nconnected_slaves:1\nused_memory:1100\n" FULL "noeviction\n", "memory_low"},
+        {"role:master\nconnected_slaves:1\nused_memory:1101\n" FULL "noeviction\n", "memory_full"},
         {FULL "allkeys-lru\n", ""},
         {FULL "volatile-lru\ndb0:keys=50,expires=0\ndb1:keys=50,expires=10\n", "memory_low"},
         {FULL "volatile-lru\ndb0:keys=50,expires=0\ndb1:keys=50,expires=11\n", ""},
@@ -134,6 +136,9 @@ START_TEST(one_host_is_only_a_note_if_the_cluster_has_no_other) {
     map->nodes[1].facts = map->nodes[0].facts;
     expect((struct health_facts){.map = map}, info, "one_host?");
     expect((struct health_facts){.map = map}, "", "one_host?");
+    map->nodes[1].facts.zone[0] = 'b';
+    expect((struct health_facts){.map = map}, info, "one_host?");
+    expect((struct health_facts){.map = map}, "", "");
 }
 END_TEST
 

@@ -71,6 +71,8 @@ REMEDIES: dict[str, tuple[Trouble, Remedy | None]] = {
     "rescue_fails": (Trouble.RESCUE_FAILS, lambda *_: (
         "keep these nodes running, and free up disk space or repair their disks. Up to two earlier rescue snapshots stay until "
         "you move or delete them")),
+    "memory_full": (Trouble.MEMORY_LOW, _more_capacity("maxmemory")),
+    "replica_too_small": (Trouble.MEMORY_LOW, _more_capacity("maxmemory")),
     "memory_low": (Trouble.MEMORY_LOW, _more_capacity("maxmemory")),
     "cold_keys_fill_memory": (Trouble.MEMORY_LOW, _more_capacity("maxmemory")),
     "cold_fails": (Trouble.COLD_FAILS, _check_disk()),
@@ -127,6 +129,6 @@ def health_notes(cluster: Cluster) -> list[str]:
              for warning, nodes in health_warnings(cluster).items()
              if warning.severity == "note" and warning.code not in NOTED_ELSEWHERE]
     if unchecked := [node.address for node in cluster.nodes.values() if node.is_tarn and CHECKED not in node.info]:
-        texts.append(f"The memory, disk, persistence and replication of {named(sorted(unchecked))} were not checked, "
-                     "because that needs Tarn 0.6.0 or later.")
+        texts.append(f"The memory, disk, persistence and replication of {named(sorted(unchecked))} were not checked for "
+                     "risks, only for failures. That needs Tarn 0.6.0 or later.")
     return [f"Note: {text[0].lower()}{text[1:]}" for text in texts]

@@ -150,7 +150,9 @@ def outsider_finding(cluster: Cluster, node: Node) -> Finding:
 def _rejoin(cluster: Cluster, node: Node, must_empty: bool) -> str:
     """Returns how a node gets back into its cluster. Only a node with cluster-peers knows where that cluster is."""
     restart = restart_empty(node)
+    join = "to join the cluster of the node MEMBER: " + cluster.suggest("recover", node.address, "MEMBER")
     if node.peers_state:
-        return restart if must_empty else "to rejoin its cluster: " + cluster.suggest("recover", node.address)
-    return ((f"{restart}; then, " if must_empty else "") + "to join the cluster of the node MEMBER: "
-            + cluster.suggest("recover", node.address, "MEMBER"))
+        return restart if must_empty else either(
+            "to rejoin its cluster: " + cluster.suggest("recover", node.address), "if all of its cluster-peers have left, " + join,
+            "if it was removed on purpose, stop it, and name a remaining node with --node")
+    return (f"{restart}; then, " if must_empty else "") + join
