@@ -152,7 +152,7 @@ class Agreement(PeersCase):
         name, address = f"localhost:{third.port}", f"127.0.0.1:{third.port}"
         wait_until("the event has the name", lambda: f"{name} went down" in str(self.web(first)))
         said = self.tool("check", status=1)
-        self.assertRegex(said, f"{name} has failed\n.*\n.*tarn-cluster remove {address} ")
+        self.assertRegex(said, f"{name} has failed\n.*\n.*\n.*tarn-cluster remove {address} ")
         self.assertRegex(self.tool("status"), f"{name} +{address} +replica +failed")
         members = json.loads(self.tool("status", "--json"))["members"]
         self.assertIn((address, name, "A"), [(row["address"], row["name"], row["shard_letter"]) for row in members])
