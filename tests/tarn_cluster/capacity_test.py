@@ -352,7 +352,7 @@ class Verbs(Servers):
         wait_until("the replica has all keys", lambda: replica.info("master_link_status") == "up")
         self.assertIn("All is well", self.tool("check"))
         self.limit(replica, -4)
-        self.assertRegex(self.tool("check"), f"Note: the replica {replica} lacks memory.*\nNo other problems")
+        self.assertRegex(self.tool("check"), f"Note: the replica {replica} lacks memory.*\n.*replica_too_small.*\nNo other problems")
 
 
 class Scale(Servers):

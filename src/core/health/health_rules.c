@@ -252,8 +252,8 @@ const struct health_rule health_rules[] = {
              "writes fail at maxmemory, because maxmemory-policy can evict too few keys. Raise the "
              "limit, or delete data"),
      .applies = health_fills_maxmemory, PERCENT(90), OWN_ALERT("TarnMemoryNearLimit", "5m")},
-    {WARNING("replica_too_small", "The replica's data exceeds its maxmemory",
-             "as a primary, it would evict keys or reject writes. Raise its maxmemory"),
+    {NOTE("replica_too_small", "The replica's data exceeds its maxmemory",
+          "as a primary, it would evict keys or reject writes. Raise its maxmemory"),
      .applies = health_exceeds_maxmemory_as_replica, PERCENT(105),
      OWN_ALERT("TarnReplicaTooSmall", "5m")},
     {CRITICAL("cold_fails", "Writes to tiered storage are failing",

@@ -138,8 +138,8 @@ class Node:  # pylint: disable=too-many-instance-attributes
 
     @property
     def waiting_for(self) -> str:
-        """Why a node with cluster-peers has not joined yet."""
-        return self.info.get("cluster_peers_waiting_for", "")
+        """Why a node with cluster-peers has not joined yet. Omits a command of the server, which lacks our login options."""
+        return re.sub(r"\. [^.]*run: .*", "", self.info.get("cluster_peers_waiting_for", ""))
 
     def number(self, name: str) -> int:
         """A field of INFO; 0 if it is missing."""

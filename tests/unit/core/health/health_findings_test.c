@@ -46,7 +46,7 @@ START_TEST(each_rule_of_a_single_server_applies_from_its_threshold) {
         {FULL "volatile-lru\ndb0:keys=50,expires=0\ndb1:keys=50,expires=10\n", "memory_low"},
         {FULL "volatile-lru\ndb0:keys=50,expires=0\ndb1:keys=50,expires=11\n", ""},
         {"role:slave\nmaxmemory:100\nused_memory:105\n", ""},
-        {"role:slave\nmaxmemory:100\nused_memory:106\n", "replica_too_small"},
+        {"role:slave\nmaxmemory:100\nused_memory:106\n", "replica_too_small?"},
         {FULL "noeviction\n" COLD "900\n", ""},
         {FULL "noeviction\n" COLD "901\n", "cold_low"},
         {FULL "allkeys-lru\n" COLD "1000\ntarn_cold_status:share_full\n", ""},

@@ -72,7 +72,6 @@ REMEDIES: dict[str, tuple[Trouble, Remedy | None]] = {
         "keep these nodes running, and free up disk space or repair their disks. Up to two earlier rescue snapshots stay until "
         "you move or delete them")),
     "memory_full": (Trouble.MEMORY_LOW, _more_capacity("maxmemory")),
-    "replica_too_small": (Trouble.MEMORY_LOW, _more_capacity("maxmemory")),
     "memory_low": (Trouble.MEMORY_LOW, _more_capacity("maxmemory")),
     "cold_keys_fill_memory": (Trouble.MEMORY_LOW, _more_capacity("maxmemory")),
     "cold_fails": (Trouble.COLD_FAILS, _check_disk()),
