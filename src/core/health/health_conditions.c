@@ -18,8 +18,8 @@
 constexpr double PERCENT = 100;
 /* The default of log-segment-size. */
 constexpr uint64_t LOG_SEGMENT_BYTES = 64 << 20;
-/* A volatile policy can evict too little if this share of the keys has no expiration time. */
-constexpr double PERSISTENT_KEYS_SHARE = 0.9;
+/* A volatile policy can evict too little unless more than this share of the keys expires. */
+constexpr double EVICTABLE_SHARE_MIN = 0.1;
 constexpr size_t NAMES_MAX = 8;
 
 /* ---- fields ---- */
@@ -228,11 +228,11 @@ CONDITION(health_fills_unguarded_container, rule, facts, detail) {
     return health_is_unguarded(rule, facts, detail) && fills_container(rule, facts, detail);
 }
 
-/* Returns whether eviction keeps the node writable. Such a cache is meant to be full. */
-static bool can_evict(const struct health_facts *facts) {
+/* Returns the share of the keys that maxmemory-policy may evict. */
+static double evictable_share(const struct health_facts *facts) {
     const struct span policy = info_find(facts->info, "maxmemory_policy");
     if (!span_starts_with(policy, span_of_string("volatile-"))) {
-        return !span_is(policy, "noeviction");
+        return span_is(policy, "noeviction") ? 0 : 1;
     }
     double keys = 0;
     double expiring = 0;
@@ -243,7 +243,12 @@ static bool can_evict(const struct health_facts *facts) {
             expiring += number_in(info_find_pair(pairs, "expires"));
         }
     }
-    return keys - expiring < PERSISTENT_KEYS_SHARE * keys;
+    return keys > 0 ? expiring / keys : 0;
+}
+
+/* Returns whether eviction keeps the node writable. Such a cache is meant to be full. */
+static bool can_evict(const struct health_facts *facts) {
+    return evictable_share(facts) > EVICTABLE_SHARE_MIN;
 }
 
 static double maxmemory_percent(const struct health_facts *facts) {
@@ -267,7 +272,8 @@ static bool is_bound_by_maxmemory(const struct health_facts *facts) {
 
 /* A replica ignores maxmemory. */
 static bool refuses_for_memory(const struct health_facts *facts) {
-    return maxmemory_percent(facts) > PERCENT && has_value(facts, "role", "master");
+    return maxmemory_percent(facts) > PERCENT && has_value(facts, "role", "master") &&
+           evictable_share(facts) == 0;
 }
 
 CONDITION(health_exceeds_maxmemory, rule, facts, detail) {

@@ -276,8 +276,8 @@ const struct health_rule health_rules[] = {
     {CRITICAL("snapshot_failed", "The last snapshot failed",
               "see the server log for the error, then run BGSAVE"),
      IF_EQUAL("rdb_last_bgsave_status", "err"), .alert = "TarnSnapshotFailed"},
-    {CRITICAL("rewrite_failed", "The last snapshot to trim the append-only log failed",
-              "see the server log for the error, then run BGREWRITEAOF"),
+    {NOTE("rewrite_failed", "The last snapshot to trim the append-only log failed",
+          "see the server log for the error, then run BGREWRITEAOF"),
      .applies = health_has_failed_rewrite, .alert = "TarnSnapshotFailed"},
     {CRITICAL("files_missing", "Data files were deleted, altered or moved",
               "a restart would lose data. Keep the node running while it saves them again, and see "

@@ -63,7 +63,8 @@ def _of_failures(info: Mapping[str, str], options: Mapping[str, str]) -> Iterato
             ("snapshot_failed", "The last snapshot failed", info.get("rdb_last_bgsave_status") == "err"),
             ("files_missing", "Data files were deleted, altered or moved", info.get("tarn_files_missing") == "1"),
             ("memory_full", "Memory is full, so writes are refused",
-             info.get("maxmemory_policy") == "noeviction" and info.get("tarn_cold_enabled") != "1" and 0 < limit <= used),
+             info.get("role") == "master" and info.get("maxmemory_policy") == "noeviction"
+             and info.get("tarn_cold_enabled") != "1" and 0 < limit <= used),
             ("replica_disconnected", "The replica has no connection to its primary",
              not 0 <= down_seconds <= int(options.get("repl-ping-replica-period", 0)) and info.get("master_sync_in_progress") == "0")):
         if applies:

@@ -42,6 +42,12 @@ START_TEST(each_rule_of_a_single_server_applies_from_its_threshold) {
         {"mem_not_counted_for_evict:101\n" FULL "noeviction\n", ""},
         {"role:master\nconnected_slaves:1\nused_memory:1100\n" FULL "noeviction\n", "memory_low"},
         {"role:master\nconnected_slaves:1\nused_memory:1101\n" FULL "noeviction\n", "memory_full"},
+        {"role:master\nconnected_slaves:1\nused_memory:1101\n" FULL
+         "volatile-lru\ndb0:keys=50,expires=0\n",
+         "memory_full"},
+        {"role:master\nconnected_slaves:1\nused_memory:1101\n" FULL
+         "volatile-lru\ndb0:keys=50,expires=1\n",
+         "memory_low"},
         {FULL "allkeys-lru\n", ""},
         {FULL "volatile-lru\ndb0:keys=50,expires=0\ndb1:keys=50,expires=10\n", "memory_low"},
         {FULL "volatile-lru\ndb0:keys=50,expires=0\ndb1:keys=50,expires=11\n", ""},
@@ -58,7 +64,7 @@ START_TEST(each_rule_of_a_single_server_applies_from_its_threshold) {
         {"tarn_disk_max_bytes:100\ntarn_disk_log_bytes:100\ntarn_log_is_at_max:1\n",
          "writes_refused"},
         {"aof_last_write_status:err\nrdb_last_bgsave_status:err\n", "log_fails snapshot_failed"},
-        {"aof_last_bgrewrite_status:err\n", "rewrite_failed"},
+        {"aof_last_bgrewrite_status:err\n", "rewrite_failed?"},
         {"tarn_files_missing:1\ntarn_file_losses:1\n", "files_missing"},
         {"tarn_files_missing:0\ntarn_file_losses:1\n", "files_deleted?"},
         {"aof_enabled:0\nrole:master\nconnected_slaves:0\n", "log_disabled? no_replica?"},

@@ -65,7 +65,6 @@ REMEDIES: dict[str, tuple[Trouble, Remedy | None]] = {
     "log_near_limit": (Trouble.OTHER_WARNING, _free_log_space),
     "log_fails": (Trouble.DISK_FAILS, _check_disk()),
     "snapshot_failed": (Trouble.DISK_FAILS, _check_disk("BGSAVE")),
-    "rewrite_failed": (Trouble.DISK_FAILS, _check_disk("BGREWRITEAOF")),
     "sync_unsaved": (Trouble.SYNC_UNSAVED, _check_disk()),
     "files_missing": (Trouble.FILES_MISSING, None),
     "rescue_fails": (Trouble.RESCUE_FAILS, lambda *_: (
@@ -109,12 +108,8 @@ def describe(warning: HealthWarning, nodes: list[Node]) -> str:
 
 def of_health(cluster: Cluster) -> Iterator[Finding]:
     """Yields a finding for each warning, critical ones first."""
-    warnings = health_warnings(cluster)
-    # A node's own report of its disk says more than the cluster's.
-    is_disk_known = any(warning.code in ("writes_refused", "log_fails", "snapshot_failed") for warning in warnings)
-    skipped = REPORTED_ELSEWHERE | ({"disk_full", "disk_fails"} if is_disk_known else set())
-    for warning, nodes in sorted(warnings.items(), key=lambda item: item[0].severity != "critical"):
-        if warning.severity != "note" and warning.code not in skipped:
+    for warning, nodes in sorted(health_warnings(cluster).items(), key=lambda item: item[0].severity != "critical"):
+        if warning.severity != "note" and warning.code not in REPORTED_ELSEWHERE:
             kind, remedy = REMEDIES.get(warning.code, (Trouble.OTHER_WARNING, None))
             # Only the advice of these two says what has failed.
             cause = f": {warning.advice}" if warning.code in ("cannot_reconnect", "raft_log_fails") else ""

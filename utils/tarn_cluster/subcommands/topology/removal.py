@@ -35,7 +35,7 @@ class RemovalRun(TopologyRun):
         leaving = _shard_of(cluster, node) if self.args.shard else [node]
         node = leaving[0]
         _check_removable(cluster, leaving)
-        if any(move.target == node.id for move in self._begun):
+        if any(move.target == node.id for move in self._half_moved):
             raise NodeError(f"an unfinished slot migration has copied keys to {node.address}. First run: {cluster.suggest('heal')}")
         has_slots = bool(node.slots) or any(move.source == node.id for move in self._begun)
         moves = self._plan_drain(cluster, node, not self.args.shard) if has_slots else []

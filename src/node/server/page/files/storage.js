@@ -31,7 +31,7 @@ const shareCell = (used, limit, isNear, value = format.bytes(used)) => [
 function memoryCell({ info, report }) {
     const limit = Number(info.maxmemory);
     const counted = Number(info.used_memory) - Number(info.mem_not_counted_for_evict ?? 0);
-    const isNear = warns(report, "memory_low", "cold_keys_fill_memory", "replica_too_small");
+    const isNear = warns(report, "memory_full", "memory_low", "cold_keys_fill_memory", "replica_too_small");
     return limit > 0 ? shareCell(counted, limit, isNear) : cell(format.bytes(counted), "no maxmemory");
 }
 
