@@ -272,7 +272,9 @@ def _is_majority_in_doubt(cluster: Cluster) -> bool:
 def join(cluster: Cluster, node: Newcomer) -> Cluster:
     """Lets a new node join, with the functions that the others have. Returns the cluster with it. The plan may
     have counted it among the nodes already."""
-    first = next(shard[0] for shard in cluster.shards if not shard[0].failed and shard[0].id != node.row.id)
+    # A primary without slots may have just become a replica, which rejects commands during its full sync.
+    first = max((shard[0] for shard in cluster.shards if not shard[0].failed and shard[0].id != node.row.id),
+                key=lambda primary: bool(primary.slots))
     link = cluster.link(first)
     library = link.ask_each([("FUNCTION", "DUMP")])[0]
     # A change that only the new node has, even an empty one, would count as a divergence.
