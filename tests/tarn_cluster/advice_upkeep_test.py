@@ -265,9 +265,8 @@ class Resources(advice.Scenarios):
 
     def fill_memory(self) -> None:
         primary = self.create(3, "write-quorum 2")[0]
-        self.write("large", 400, LARGE)
-        counted = int(primary.info("used_memory")) - int(primary.info("mem_not_counted_for_evict"))
-        self.tool("config", "set", "maxmemory", counted, "--node", primary, "--yes")
+        self.write("large", 1200, LARGE)
+        self.tool("config", "set", "maxmemory", "32mb", "--node", primary, "--yes")
 
     @covers(Trouble.MEMORY_LOW)
     def full_memory_gets_a_higher_limit(self) -> None:
