@@ -38,6 +38,11 @@ static bool has_value(const struct health_facts *facts, const char *field, const
     return span_is(info_find(facts->info, field), value);
 }
 
+static bool has_cluster_warning(const struct health_facts *facts, const char *code) {
+    struct span sentence = {};
+    return cluster_warning_find(cluster_warnings_read(facts->info), code, &sentence);
+}
+
 /* Returns 0 if `whole` is 0, which stands for no limit. */
 static double percent_of(double part, double whole) {
     return whole > 0 ? PERCENT * part / whole : 0;
@@ -53,11 +58,6 @@ CONDITION(health_field_equals, rule, facts, detail) {
 
 /* ---- membership ---- */
 
-/* Returns whether the node is a primary that owns slots. */
-static bool is_owner(const struct map *map, uint16_t node) {
-    return map_is_primary(map, node) && map->shards[map->nodes[node].shard].slots > 0;
-}
-
 CONDITION(health_awaits_peers, rule, facts, detail) {
     if (!has_value(facts, "cluster_peers_state", "waiting")) {
         return false;
@@ -69,11 +69,10 @@ CONDITION(health_awaits_peers, rule, facts, detail) {
 
 /* Assigning slots to a node that waits for its cluster would create a second cluster. */
 CONDITION(health_has_unowned_slots, rule, facts, detail) {
-    struct span sentence = {};
     if (facts->map == nullptr || facts->map->slots_owned == SLOTS ||
         has_value(facts, "cluster_peers_state", "waiting") ||
         has_value(facts, "cluster_peers_state", "removed") ||
-        cluster_warning_find(cluster_warnings_read(facts->info), "no_map", &sentence)) {
+        has_cluster_warning(facts, "no_map")) {
         return false;
     }
     buffer_format(detail, "%u of %u", SLOTS - facts->map->slots_owned, SLOTS);
@@ -100,9 +99,7 @@ CONDITION(health_has_failed_nodes, rule, facts, detail) {
 CONDITION(health_has_only_one_host, rule, facts, detail) {
     const struct map *map = facts->map;
     const struct map_facts *first = nullptr;
-    struct span sentence = {};
-    const bool is_reported =
-        cluster_warning_find(cluster_warnings_read(facts->info), rule->code, &sentence);
+    const bool is_reported = has_cluster_warning(facts, rule->code);
     bool has_replica = false;
     for (uint16_t i = 0; map != nullptr && i < map->nodes_count; i++) {
         const struct map_facts *node = &map->nodes[i].facts;
@@ -126,7 +123,7 @@ CONDITION(health_has_only_one_host, rule, facts, detail) {
 /* A failed replica has a rule of its own, and may be able to take over when it returns. */
 CONDITION(health_lacks_successor, rule, facts, detail) {
     const struct map *map = facts->map;
-    if (map == nullptr || !is_owner(map, facts->myself)) {
+    if (map == nullptr || !map_is_slot_owner(map, facts->myself)) {
         return false;
     }
     bool has_replica = false;
@@ -352,10 +349,9 @@ CONDITION(health_is_alone_without_log, rule, facts, detail) {
 /* A replica that is new, or has a new primary, needs a moment. A standby node that is cut off has
  * a rule with better advice. */
 CONDITION(health_lacks_primary, rule, facts, detail) {
-    struct span sentence = {};
     return number_of(facts, "master_link_down_since_seconds") > rule->threshold &&
            number_of(facts, "master_sync_in_progress") == 0 &&
-           !cluster_warning_find(cluster_warnings_read(facts->info), "home_unreachable", &sentence);
+           !has_cluster_warning(facts, "home_unreachable");
 }
 
 CONDITION(health_is_syncing, rule, facts, detail) {
@@ -398,7 +394,7 @@ CONDITION(health_is_refused_by_owner, rule, facts, detail) {
             continue;
         }
         const uint16_t node = map_find_text(facts->map, info_find_pair(pairs, "id"));
-        if (node != MAP_NOBODY && is_owner(facts->map, node)) {
+        if (node != MAP_NOBODY && map_is_slot_owner(facts->map, node)) {
             const struct map_facts *owner = &facts->map->nodes[node].facts;
             buffer_format(detail, "it cannot forward requests to %s:%u: ", map_facts_host(owner),
                           map_facts_port(owner, false));
@@ -409,20 +405,15 @@ CONDITION(health_is_refused_by_owner, rule, facts, detail) {
     return false;
 }
 
-static bool has_standalone_port(const struct map_node *node) {
-    return (node->ports.standalone | node->ports.standalone_tls) != 0;
-}
-
-static bool has_sentinel_port(const struct map_node *node) {
-    return (node->ports.sentinel | node->ports.sentinel_tls) != 0;
-}
-
 /* Appends the option's name if a running node has such a port, and this node has none. */
 static void append_if_missing(const struct health_facts *facts, const char *option,
-                              bool (*has_port)(const struct map_node *), struct buffer *detail) {
+                              bool (*has_port)(const struct map_ports *), struct buffer *detail) {
     const struct map_node *nodes = facts->map->nodes;
-    for (uint16_t i = 0; i < facts->map->nodes_count && !has_port(&nodes[facts->myself]); i++) {
-        if (!nodes[i].has_failed && has_port(&nodes[i])) {
+    if (has_port(&nodes[facts->myself].ports)) {
+        return;
+    }
+    for (uint16_t i = 0; i < facts->map->nodes_count; i++) {
+        if (!nodes[i].has_failed && has_port(&nodes[i].ports)) {
             buffer_format(detail, "%s%s", detail->length > 0 ? " and " : "", option);
             return;
         }
@@ -431,8 +422,8 @@ static void append_if_missing(const struct health_facts *facts, const char *opti
 
 CONDITION(health_lacks_port, rule, facts, detail) {
     if (facts->map != nullptr) {
-        append_if_missing(facts, "cluster-standalone-port", has_standalone_port, detail);
-        append_if_missing(facts, "sentinel-port", has_sentinel_port, detail);
+        append_if_missing(facts, "cluster-standalone-port", map_ports_have_standalone, detail);
+        append_if_missing(facts, "sentinel-port", map_ports_have_sentinel, detail);
     }
     return detail->length > 0;
 }

@@ -154,4 +154,9 @@ struct feed_figures {
 };
 void feed_figures_read(const struct feed *feed, struct feed_figures *figures);
 
+/* Returns the age of the oldest write that the replica has not applied, or 0 if there is none. */
+static inline int64_t feed_lag_ms(const struct feed_figures *figures, int64_t now_ms) {
+    return figures->behind_ms != 0 && figures->behind_ms < now_ms ? now_ms - figures->behind_ms : 0;
+}
+
 #endif

@@ -51,7 +51,7 @@ bool cluster_connectivity_step(const struct cluster_connectivity *own, struct cl
         .lacks_leader = status.lacks_leader,
         .has_lease = now_ms < status.lease_until_ms,
         .is_fenced = atomic_load(&seat->is_fenced),
-        .is_entry_node = (own->settings.ports.standalone | own->settings.ports.standalone_tls) != 0,
+        .is_entry_node = map_ports_have_standalone(&own->settings.ports),
     };
     return input.myself != MAP_NOBODY && connectivity_step(seat->face.connectivity, &input);
 }

@@ -222,7 +222,7 @@ static uint64_t messages_send(struct cluster_publications *publications,
     const struct map *map = receivers->map;
     const struct map_node *node = &map->nodes[index];
     const bool takes_all =
-        (node->ports.standalone | node->ports.standalone_tls) != 0 ||
+        map_ports_have_standalone(&node->ports) ||
         (receivers->myself != MAP_NOBODY && node->shard == map->nodes[receivers->myself].shard);
     struct receiver receiver = {.node = index};
     memcpy(receiver.id.bytes, node->id, MAP_ID_BYTES);

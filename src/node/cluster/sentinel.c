@@ -96,7 +96,7 @@ void sentinel_publish_events(struct cluster_seat *seat) {
     mutex_lock(&seat->mutex);
     const struct sentinel_view view = view_of(seat, false);
     mutex_unlock(&seat->mutex);
-    if (view.own_ports.sentinel == 0 && view.own_ports.sentinel_tls == 0) {
+    if (!map_ports_have_sentinel(&view.own_ports)) {
         return;
     }
     if (told->map != NULL) {

@@ -4,7 +4,7 @@
 
 #include "base/compare.h"
 #include "base/memory.h"
-#include "core/cluster/map/site_scope.h"
+#include "core/cluster/map/map.h"
 #include "node/worker/hot/hot_tracking.h"
 
 #include <stdlib.h>
@@ -115,7 +115,7 @@ static bool gather_hot_keys(struct fanout *fanout) {
         const struct question *question = &fanout->questions[i];
         const uint16_t node = fanout_node_of(fanout, question);
         if (!question_has_value(question) && node != MAP_NOBODY && !map->nodes[node].has_failed &&
-            site_scope_is_owner(map, node)) {
+            map_is_slot_owner(map, node)) {
             struct buffer text = BUFFER_EMPTY;
             fanout_describe(fanout, question, &text);
             reply_error_format(fanout_reply(fanout), "ERR The report is incomplete without %.*s",

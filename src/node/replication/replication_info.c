@@ -155,17 +155,12 @@ static const char *state_of(const struct replication_link *link) {
     return link->waits || link->stage <= FEED_WANT ? "wait_bgsave" : "send_bulk";
 }
 
-/* Returns the age of the oldest write that the replica has not applied. */
-static int64_t lag_ms_of(const struct feed_figures *feed) {
-    return feed->behind_ms == 0 ? 0 : now_ms() - feed->behind_ms;
-}
-
 /* Appends the line of INFO about one replica: "slave0:ip=...". */
 static void append_replica(struct buffer *info, uint32_t number,
                            const struct replication_link *link, uint64_t end) {
     const struct feed_figures *feed = &link->figures;
     int64_t heard_ms = now_ms() - feed->heard_ms;
-    int64_t lag_ms = lag_ms_of(feed);
+    int64_t lag_ms = feed_lag_ms(feed, now_ms());
     buffer_format(info,
                   "slave%u:ip=%s,port=%u,state=%s,offset=%llu,lag=%lld,lag_bytes=%llu,"
                   "lag_ms=%lld,round_trip_ms=%lld,written=%llu,synced=%llu\r\n",
@@ -190,7 +185,7 @@ static void append_replicas(struct buffer *info, const struct server *server) {
     int64_t lag_ms_max = 0;
     for (uint32_t i = 0; i < count; i++) {
         append_replica(info, i, &links[i], end);
-        const int64_t lag_ms = lag_ms_of(&links[i].figures);
+        const int64_t lag_ms = feed_lag_ms(&links[i].figures, now_ms());
         if (links[i].figures.follows && !links[i].is_remote_copy && lag_ms > lag_ms_max) {
             lag_ms_max = lag_ms;
         }

@@ -216,7 +216,7 @@ bool map_has_majority(const struct map *map) {
     uint32_t owners = 0;
     uint32_t failed = 0;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
-        bool is_owner = map_is_primary(map, i) && map->shards[map->nodes[i].shard].slots > 0;
+        bool is_owner = map_is_slot_owner(map, i);
         owners += is_owner;
         failed += is_owner && map->nodes[i].has_failed;
     }

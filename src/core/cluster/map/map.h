@@ -81,6 +81,14 @@ struct map_ports {
     uint16_t replica_tls;
 };
 
+static inline bool map_ports_have_standalone(const struct map_ports *ports) {
+    return (ports->standalone | ports->standalone_tls) != 0;
+}
+
+static inline bool map_ports_have_sentinel(const struct map_ports *ports) {
+    return (ports->sentinel | ports->sentinel_tls) != 0;
+}
+
 /* Whether the node has at least one of the further ports. */
 static inline bool map_ports_any(const struct map_ports *ports) {
     return (ports->standalone | ports->standalone_tls | ports->sentinel | ports->sentinel_tls |
@@ -201,6 +209,10 @@ bool map_was_removed(const struct map *map, const unsigned char id[MAP_ID_BYTES]
 
 static inline bool map_is_primary(const struct map *map, uint16_t node) {
     return map->shards[map->nodes[node].shard].primary == node;
+}
+/* Whether the node is the primary of a shard with slots. */
+static inline bool map_is_slot_owner(const struct map *map, uint16_t node) {
+    return map_is_primary(map, node) && map->shards[map->nodes[node].shard].slots > 0;
 }
 static inline uint16_t map_primary_of(const struct map *map, uint16_t node) {
     return map->shards[map->nodes[node].shard].primary;

@@ -5,11 +5,6 @@
 
 #include "core/cluster/map/map_sites.h"
 
-/* Whether the node is the primary of a shard with slots. */
-static inline bool site_scope_is_owner(const struct map *map, uint16_t node) {
-    return map_is_primary(map, node) && map->shards[map->nodes[node].shard].slots > 0;
-}
-
 /* Whether the node's READONLY clients get asynchronous reads from its own site: it is a remote
  * replica, or a standby node without data. */
 static inline bool site_scope_reads_locally(const struct map *map, uint16_t node) {
@@ -20,7 +15,7 @@ static inline bool site_scope_reads_locally(const struct map *map, uint16_t node
 
 /* Whether the clients of `myself` are told about the node. */
 static inline bool site_scope_shows(const struct map *map, uint16_t myself, uint16_t node) {
-    return map_same_site(map, myself, node) || site_scope_is_owner(map, node);
+    return map_same_site(map, myself, node) || map_is_slot_owner(map, node);
 }
 
 /* Whether the clients of `myself` may wait for the node. Only standby clients wait for all. */

@@ -149,8 +149,7 @@ static void sample_latency(uint64_t *sample, const struct histogram *now,
 }
 
 uint64_t page_lag_ms(const struct feed_figures *feed) {
-    const uint64_t now_ms = (uint64_t)clock_monotonic_us() / 1000;
-    return feed->behind_ms == 0 ? 0 : growth(now_ms, (uint64_t)feed->behind_ms);
+    return (uint64_t)feed_lag_ms(feed, clock_monotonic_us() / 1000);
 }
 
 static void sample_replicas(uint64_t *sample, struct replication *replication) {

@@ -32,9 +32,8 @@ static void write_node(const struct page_viewer *viewer, uint16_t index, struct 
     json_bool(out, "is_in_sync", node->is_in_sync);
     json_bool(out, "has_failed", node->has_failed);
     json_bool(out, "is_spare", node->listing.is_spare);
-    json_bool(out, "has_standalone_port",
-              node->ports.standalone != 0 || node->ports.standalone_tls != 0);
-    json_bool(out, "has_sentinel_port", node->ports.sentinel != 0 || node->ports.sentinel_tls != 0);
+    json_bool(out, "has_standalone_port", map_ports_have_standalone(&node->ports));
+    json_bool(out, "has_sentinel_port", map_ports_have_sentinel(&node->ports));
     json_bool(out, "is_reached", peer->is_connected && !peer->is_suspected);
     json_bool(out, "is_loading", peer->is_loading);
     if (map_has_standby(map)) {

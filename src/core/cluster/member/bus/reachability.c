@@ -105,7 +105,7 @@ static uint16_t witness_of(const struct reachability *reachability) {
 
 /* Whether Sentinel ports can name the node. */
 static bool has_standalone_port(const struct map *map, uint16_t node) {
-    return (map->nodes[node].ports.standalone | map->nodes[node].ports.standalone_tls) != 0;
+    return map_ports_have_standalone(&map->nodes[node].ports);
 }
 
 /* Asks a few nodes of this site about the primary. A node may have to connect before it can say
@@ -311,7 +311,7 @@ static enum entry_state state_of(const struct reachability *reachability) {
 /* Whether any node has a Sentinel port. */
 static bool has_sentinels(const struct map *map) {
     for (uint16_t node = 0; node < map->nodes_count; node++) {
-        if ((map->nodes[node].ports.sentinel | map->nodes[node].ports.sentinel_tls) != 0) {
+        if (map_ports_have_sentinel(&map->nodes[node].ports)) {
             return true;
         }
     }

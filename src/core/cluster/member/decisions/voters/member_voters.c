@@ -362,23 +362,19 @@ static struct choice choice_of(struct member *member, const struct raft_status *
 
 /* ---- one that votes alone ---- */
 
-static bool has_slots(const struct map *map, uint16_t node) {
-    return map_is_primary(map, node) && map->shards[map->nodes[node].shard].slots > 0;
-}
-
 /* The node that is to vote alone in place of this one: it votes, too, then it leads, and takes this
  * one's vote away. False: this one is to. Who has led before may be about to stop, so a new leader
  * waits for a while. */
 static bool find_heir(struct member *member, const struct choice *choice, struct raft_id *heir) {
     const struct map *map = choice->map;
-    if (choice->wanted != 1 || has_slots(map, member_me(member)) ||
+    if (choice->wanted != 1 || map_is_slot_owner(map, member_me(member)) ||
         is_retiring(member, &member->file.id) ||
         member->now_ms - member->leads_since_ms < RETIRE_ELECTIONS * member->timing.election_ms) {
         return false;
     }
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         memcpy(heir->bytes, map->nodes[i].id, MAP_ID_BYTES);
-        if (has_slots(map, i) && is_well(member, choice, heir) && !is_going(member, heir)) {
+        if (map_is_slot_owner(map, i) && is_well(member, choice, heir) && !is_going(member, heir)) {
             return true;
         }
     }
