@@ -130,7 +130,7 @@ bool info_take_pair(struct span *rest, struct span *name, struct span *value) {
     return true;
 }
 
-/* Returns the value of the first item with this name, among those that `take` removes. */
+/* Splits `rest` into lines or pairs with `take`, and returns the first value with this name. */
 static struct span find(struct span rest, const char *name,
                         bool (*take)(struct span *, struct span *, struct span *)) {
     const struct span wanted = span_of_string(name);

@@ -27,8 +27,9 @@ void info_append_size(struct buffer *text, uint64_t bytes);
 bool info_take_line(struct span *rest, struct span *name, struct span *value);
 /* Returns the value of the first line with this name. Its bytes are NULL if there is none. */
 struct span info_find(struct span info, const char *name);
-/* The same two functions for a value that is a list: "name=value,name=value". */
+/* Removes the first pair from a list such as "keys=3,expires=0". Returns false if there is none. */
 bool info_take_pair(struct span *rest, struct span *name, struct span *value);
+/* Returns the value of the first pair with this name. Its bytes are NULL if there is none. */
 struct span info_find_pair(struct span pairs, const char *name);
 
 #endif

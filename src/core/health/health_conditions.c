@@ -10,7 +10,7 @@
 
 #include <math.h>
 
-/* Begins the definition of a health_condition. Most conditions use only some of the parameters. */
+/* Expands to the signature of a health_condition, in which `rule` and `detail` may be unused. */
 #define CONDITION(name, rule, facts, detail)                                                       \
     bool name([[maybe_unused]] const struct health_rule *(rule),                                   \
               const struct health_facts *(facts), [[maybe_unused]] struct buffer *(detail))
@@ -385,7 +385,8 @@ CONDITION(health_has_stuck_transaction, rule, facts, detail) {
     return seconds > rule->threshold;
 }
 
-/* A refused link blocks requests only while its node owns slots. */
+/* Detects a slot owner that refuses this node's forwarding link. Refusals by other nodes are
+ * ignored, because commands on keys need only the slot owner. */
 CONDITION(health_is_refused_by_owner, rule, facts, detail) {
     struct span rest = facts->map == nullptr ? span_of_string("") : facts->info;
     for (struct span name, pairs; info_take_line(&rest, &name, &pairs);) {

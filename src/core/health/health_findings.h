@@ -22,9 +22,11 @@ typedef void (*health_found)(void *context, const struct health_finding *finding
 /* Calls `found` for each rule that applies, in the order of the table. */
 void health_find(const struct health_facts *facts, health_found found, void *context);
 
-/* Appends the field tarn_rules_checked, and a line of INFO for each finding:
+/* Appends the fields of INFO health. tarn_rules_checked is always present, so that tools can tell
+ * a healthy node from a server without rules. Each finding adds a line, whose SCOPE is "node" or
+ * "cluster":
  *
- *   tarn_health_CODE:SEVERITY | node or cluster | TITLE | DETAIL | ADVICE */
+ *   tarn_health_CODE:SEVERITY | SCOPE | TITLE | DETAIL | ADVICE */
 void health_append_info(const struct health_facts *facts, struct buffer *info);
 
 #endif

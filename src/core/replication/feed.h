@@ -114,8 +114,8 @@ void feed_fetch(struct feed *feed, const struct message_fetch *fetch, uint64_t p
  * figures.answered tells when it has answered. */
 void feed_ask(struct feed *feed, uint64_t question);
 
-/* The replica is to be told this of its read lease, with the next filling, if it is news.
- * figures.ask has its last ask. */
+/* Queues a read lease grant for the replica, unless it equals the previous grant. figures.ask has
+ * the replica's last request for a lease. */
 void feed_grant(struct feed *feed, const struct message_grant *grant);
 
 /* Requests a snapshot once the WAL has been sent up to the position, unless this ID was the last

@@ -3,7 +3,7 @@
  * explains how to add one.
  *
  *   LEVEL  FROM   WHAT
- *   0-13   0.1.0  see below: only the stored state of a cluster still tells these apart
+ *   0-13   0.1.0  the parts of a cluster's stored state, which are listed below
  *   14     0.5.0  everything that 0.5.0 knows. Nodes below this level are refused
  *   15     0.6.0  the override write-quorum auto
  */

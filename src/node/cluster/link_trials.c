@@ -22,7 +22,6 @@
 #define REJECTIONS_TO_WARN 2
 /* After a restart, relays can reach a node before its link has been dialed again. */
 #define UNLINKED_MS 3000
-/* utils/tarn_cluster/planning/check/findings.py recognizes this title. */
 #define TITLE "New connections between nodes fail"
 
 /* A private copy, because the cluster thread must not wait for the replica's mutex. */

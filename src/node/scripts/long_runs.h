@@ -50,7 +50,8 @@ void long_run_end(struct script_run *run);
 
 /* A script runs long on some worker. */
 bool long_runs_any(const struct node *node);
-/* Describes the long run of the worker with this index. Returns false if it has none. */
+/* Copies the name, source and client of the long-running script on the worker with this index.
+ * Returns false if that worker runs no such script. */
 [[nodiscard]] bool long_runs_copy(const struct node *node, uint32_t worker,
                                   struct long_run_copy *copy);
 /* SCRIPT KILL and FUNCTION KILL: ends the script, if it can be killed. Answers "OK" or an

@@ -195,7 +195,8 @@ static bool send_wait(struct connection *connection, const struct wanted *wanted
     return is_free;
 }
 
-/* Appends a key's mark for carry-await: the consumer group if there is one, or else `last_id`. */
+/* Appends the argument that tells a stream's shard which entries to wait for (carriage.h): those
+ * that the consumer group has not received, or without a group, those after `last_id`. */
 static void add_mark(const struct wanted *wanted, struct span last_id, struct reply *out) {
     if (wanted->group.bytes == NULL) {
         reply_bulk(out, last_id);

@@ -6,7 +6,7 @@ import binascii
 from typing import NamedTuple, Tuple
 
 SLOTS = 16384
-ANCHOR = SLOTS - 1              # its owner has the whole databases
+ANCHOR = SLOTS - 1              # its owner holds the unsharded databases
 
 
 class Move(NamedTuple):

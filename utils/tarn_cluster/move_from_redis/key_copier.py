@@ -135,7 +135,7 @@ class KeyCopier(Copier):
                 time.sleep(POLL_SECONDS)
 
     def _has_transactions(self, node: Node) -> bool:
-        """Whether a transaction over shards is under way at a primary."""
+        """Whether a cross-shard transaction is in progress at a primary."""
         return self.source.info(node, "forwarding").get("tarn_forward_has_pins") == "1"
 
     def confirm(self, tick: Tick) -> None:

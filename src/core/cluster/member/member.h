@@ -525,7 +525,7 @@ struct member_site_status {
 };
 void member_site_status_read(struct member *member, struct member_site_status *status);
 
-/* What a node says of databases in its hello. */
+/* The database counts that a node announces in its hello message. */
 struct member_databases {
     uint32_t own;    /* the node has so many */
     uint32_t least;  /* so many has each node of its map, as far as it has heard */

@@ -163,7 +163,7 @@ static uint32_t choose_version(struct session *session) {
     return version;
 }
 
-/* Refuses a replica whose version is too old. Returns true if the reply has the error. */
+/* Replies with an error and returns true if the replica runs a version before 0.5.0. */
 static bool refuse_outdated(struct session *session) {
     if (words_of(session)->features >= FEATURES_OLDEST) {
         return false;

@@ -54,7 +54,7 @@ void error_samples_free(struct error_samples *samples);
  * error that belongs to no command, such as a protocol error. */
 void error_samples_note(const struct worker *worker, const struct connection *connection,
                         const struct command_entry *command, struct span text);
-/* Notes that the connection's current request has an unknown command or subcommand. */
+/* Counts the request under the name of its unknown command or subcommand, for the web UI. */
 void error_samples_note_unknown(const struct worker *worker, const struct connection *connection,
                                 const struct request *request);
 

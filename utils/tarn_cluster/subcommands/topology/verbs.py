@@ -1,4 +1,4 @@
-"""The subcommands that add and remove nodes, and migrate slots."""
+"""The subcommands that add and replace nodes, and migrate slots."""
 
 from __future__ import annotations
 

@@ -19,8 +19,9 @@
  *  6. An outdated node gets no heartbeats, votes or log entries (member_is_outdated()). So it
  *     counts as failed, and is neither promoted nor granted a lease. */
 
-/* What a node has said stays true while it is down. A refused version counts only while it is
- * connected: raising the level then could exclude the majority of a running cluster. */
+/* Returns the feature level that the node last announced, even if the node is down now. A level
+ * below FEATURES_OLDEST is returned only while the node is connected. It then blocks raising the
+ * cluster's level, which could exclude the majority of a running cluster. */
 static uint16_t known_by(const struct member *member, const unsigned char id[MAP_ID_BYTES]) {
     struct raft_id node_id;
     memcpy(node_id.bytes, id, MAP_ID_BYTES);

@@ -41,8 +41,8 @@ struct queue_state {
 
 /* member_features.c */
 struct levels_state {
-    uint16_t features_known;  /* by each node of the map ... */
-    uint64_t features_index;  /* ... of this index; 0: that is to be looked at anew */
+    uint16_t features_known;  /* the lowest level among the nodes of the map */
+    uint64_t features_index;  /* the map index that it was computed for; 0: recompute it */
     uint64_t proposal_due_ms; /* the level is not proposed again before then */
 };
 

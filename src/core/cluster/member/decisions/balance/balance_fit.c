@@ -72,8 +72,8 @@ struct balance_fit balance_fit_of(const struct balance_schedule *schedule,
         }
         const uint16_t primary = map->shards[shard].primary;
         const uint16_t small_disk = find_small_disk(map, shard, capacities, arrivals[shard]);
-        /* The usage of a node that has not reported it is unknown, so its own slots count as
-         * added. */
+        /* If the primary has not reported its memory usage, the size of its current slots
+         * serves as an estimate. */
         const uint64_t unknown_bytes =
             capacities[primary].usage.used_bytes == 0 ? arrivals[shard].held_bytes : 0;
         const struct capacity_verdict verdict =

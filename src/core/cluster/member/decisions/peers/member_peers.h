@@ -105,7 +105,6 @@ void peers_waiting_beat(struct member *member);
 #define PEERS_CHOOSE_DATA                                                                          \
     "Decide which data to keep (see INFO keyspace). Stop the nodes with the other data, move "     \
     "their data directories away, and start them again"
-/* utils/tarn_cluster/model/node.py recognizes the beginning of this text. */
 #define PEERS_SUPERSEDED                                                                           \
     "This node's cluster was created without its cluster-peers, and one of them has another "      \
     "cluster. It serves no requests until all of them have joined it. " PEERS_CHOOSE_DATA
