@@ -13,6 +13,8 @@ from peer_nodes import PASSWORD, Peer, PeersCase
 from undo_test import ANSWER_SECONDS_MAX
 
 SESSIONS = 8000
+# The values alone exceed SMALL, because a node counts too little of its other memory after a burst of writes.
+SESSION_BYTES = 1250
 SMALL, LARGE = "9mb", "100mb"
 
 
@@ -40,7 +42,7 @@ class UnequalMemory(PeersCase):
         with closing(redis.Redis(port=self.peers[0].standalone_port, password=PASSWORD)) as client:
             pipeline = client.pipeline(transaction=False).execute_command("CLIENT", "RELAXED", "ON")
             for number in range(SESSIONS):
-                pipeline.set(f"session:{number}", os.urandom(1000), ex=86400)
+                pipeline.set(f"session:{number}", os.urandom(SESSION_BYTES), ex=86400)
             pipeline.execute()
         return sorted(self.peers, key=lambda peer: peer.info()["role"] != "master")
 
