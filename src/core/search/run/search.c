@@ -534,6 +534,7 @@ void search_resume(struct call *call) {
     struct search *search = host->state;
     search->call = call;
     search->host = host;
+    host->timeout_ms = search->request->timeout_ms;
     search->is_stale =
         search->has_paused &&
         search->checks_keys != search_host_confines(host, search->request->definition);

@@ -47,6 +47,7 @@ struct search_host {
     bool lacks_memory;    /* an index cannot be completed, so the node ends the request with OOM */
     uint64_t next_stores; /* the stores that the next run needs, as bits; 0: all */
     size_t state_bytes;   /* the memory of `state`, which counts as the client's */
+    uint64_t timeout_ms;  /* the request's TIMEOUT, or 0 */
 };
 
 /* Returns a host for a command that runs at once, and may use all keys. */

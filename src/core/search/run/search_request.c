@@ -124,10 +124,8 @@ static bool parse_verbatim(struct options *options) {
     return true;
 }
 
-/* A search yields to other clients, and never returns partial results. So it needs no timeout. */
 static bool parse_timeout(struct options *options) {
-    uint64_t timeout_ms;
-    return take_number(options, &timeout_ms) ||
+    return take_number(options, &options->request->timeout_ms) ||
            fail(options, "TIMEOUT requires a non negative integer");
 }
 

@@ -47,6 +47,7 @@ struct search_request {
     bool shows_scores;
     bool needs_scores;
     enum search_scorer scorer;
+    uint64_t timeout_ms; /* 0: none */
 
     /* The best `capacity` matches by `selection` are sorted by `order`. Of these, the reply has
      * `limit` from `offset` on. FT.AGGREGATE has hits only with KNN. */
