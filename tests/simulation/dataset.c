@@ -7,6 +7,7 @@
 #include "node/worker/connection/denial_log.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/connection/slow_log.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/slots/cutting.h"
 #include "node/worker/store/recording.h"
 #include "node/worker/tick/worker_setup.h"
@@ -36,6 +37,7 @@ struct dataset *dataset_new(const struct dataset_plan *plan) {
     stop_init(&node->stop);
     quorum_init(&node->quorum, NULL, NULL);
     slow_log_init(&node->slow_log);
+    work_budget_init(&node->work_budget);
     for (uint32_t i = 0; i < plan->workers; i++) {
         struct worker *worker = worker_new(node, i);
         ASSERT(worker != NULL);

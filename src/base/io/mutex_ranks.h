@@ -47,6 +47,7 @@
     ROW(MIGRATE,         "the queue and the threads of MIGRATE")                                   \
     ROW(MIGRATE_TARGETS, "the idle connections of MIGRATE")                                        \
     ROW(KEY_HOLDS,       "the keys that MIGRATE holds")                                            \
+    ROW(WORK_BUDGET,     "the working memory of long commands, and their turns")                   \
     ROW(REDIS_FILES,     "the RDB files that are made for Redis replicas")                         \
     ROW(CUTTING_TURN,    "who may cut the next image")                                             \
     ROW(CUTTING,         "the chunks of an image that wait to be taken")                           \

@@ -8,11 +8,11 @@
 enum wait_cause {
     WAIT_FOR_LOG,      /* the disk has to take the reply's changes, or the log's buffer is full */
     WAIT_FOR_QUORUM,   /* replicas have to confirm the reply */
-    WAIT_FOR_MOVE,     /* a move of slots, MIGRATE or a long RESTORE holds the key */
+    WAIT_FOR_MOVE,     /* a move of slots or MIGRATE holds the key */
     WAIT_FOR_MEMORY,   /* evictions or spills have to make room */
     WAIT_FOR_SNAPSHOT, /* a snapshot or a replica's copy has no room for the old value */
     WAIT_FOR_PAUSE,    /* CLIENT PAUSE, FAILOVER or SHUTDOWN */
-    WAIT_FOR_STORE,    /* another worker uses the key's store, or runs a script that writes */
+    WAIT_FOR_STORE,    /* another worker, a script or a long command uses the key */
     WAIT_FOR_LOADING,  /* the node has just started */
     WAIT_FOR_CLUSTER,  /* the primary lacks its lease, or the nodes have to agree on something */
     WAIT_FOR_TRANSACTION, /* a transaction over shards has pinned the key's slot */

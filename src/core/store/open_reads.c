@@ -3,7 +3,7 @@
 #include "core/store/image/cut.h"
 
 /* Only the oldest reads take turns. A reply stays in memory until it is complete, so the replies of
- * many clients must not grow together: they would evict keys. */
+ * many clients should not grow together. */
 #define ACTIVE_READS_MAX 4
 
 static struct open_read *read_at(struct list *link) {
@@ -31,21 +31,22 @@ void open_read_delay_burials(struct open_read *read) {
     }
 }
 
-void open_reads_step(struct store *store) {
-    struct list *link = list_pop_front(&store->reads);
-    ASSERT(link != NULL);
-    struct list *waiting = store->reads.next;
-    for (int i = 1; i < ACTIVE_READS_MAX && waiting != &store->reads; i++) {
-        waiting = waiting->next;
+bool open_reads_step(struct store *store) {
+    for (size_t left = store->reads_count; left > 0; left--) {
+        struct list *link = list_pop_front(&store->reads);
+        if (!read_at(link)->may_step(read_at(link))) {
+            list_push_back(&store->reads, link);
+            continue;
+        }
+        struct list *waiting = store->reads.next;
+        for (int i = 1; i < ACTIVE_READS_MAX && waiting != &store->reads; i++) {
+            waiting = waiting->next;
+        }
+        list_insert_before(waiting, link);
+        read_at(link)->step(read_at(link), SIZE_MAX);
+        return true;
     }
-    list_insert_before(waiting, link);
-    read_at(link)->step(read_at(link), SIZE_MAX);
-}
-
-void open_reads_step_oldest(struct store *store) {
-    ASSERT(!list_is_empty(&store->reads));
-    struct open_read *read = read_at(store->reads.next);
-    read->step(read, SIZE_MAX);
+    return false;
 }
 
 bool open_reads_use(const struct store *store, const struct table *fields) {

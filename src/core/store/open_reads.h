@@ -39,8 +39,9 @@ struct open_read {
     const struct read_hooks *hooks;
     /* Reads up to about this many elements. The last step calls open_read_remove(). */
     void (*step)(struct open_read *read, size_t elements);
-    const struct table *fields;      /* of the collection that is being read, or NULL */
-    const struct database *database; /* whose keys are being read, or NULL */
+    bool (*may_step)(struct open_read *read); /* false: the read waits for memory */
+    const struct table *fields;               /* of the collection that is being read, or NULL */
+    const struct database *database;          /* whose keys are being read, or NULL */
 
     struct list link;
     struct grave *barrier; /* or NULL */
@@ -55,10 +56,8 @@ static inline bool open_reads_exist(const struct store *store) {
     return UNLIKELY(store->reads_count != 0);
 }
 
-/* Takes a step of the read whose turn it is. There must be one. */
-void open_reads_step(struct store *store);
-/* The same, but the read keeps its turn until it has ended. */
-void open_reads_step_oldest(struct store *store);
+/* Takes a step of the read whose turn it is. Returns false if no read may take one. */
+bool open_reads_step(struct store *store);
 /* Whether a read refers to this table of a collection. */
 bool open_reads_use(const struct store *store, const struct table *fields);
 /* Whether a read refers to this database. */

@@ -1,5 +1,6 @@
 #include "node/forwarding/backpressure.h"
 
+#include "node/forwarding/collecting.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
 #include "node/worker/connection/connection_control.h"
@@ -42,6 +43,7 @@ bool backpressure_hold(struct connection *connection) {
         return false;
     }
     connection->forwarder->backpressure.holds_request = true;
+    collecting_yield(connection);
     connection_move(connection, CONNECTION_REMOTE_GATED, &connection->home->forwarding->throttled);
     connection_mark_output(connection);
     backpressure_update(connection);

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/cluster/map/site_scope.h"
+#include "node/forwarding/collecting.h"
 #include "node/forwarding/command_reach.h"
 #include "node/forwarding/destination.h"
 #include "node/forwarding/fanout_kinds.h"
@@ -286,6 +287,7 @@ bool fanout_pause(struct fanout *fanout, struct question *question) {
         return false;
     }
     forwarding_for(fanout)->figures.retries++;
+    collecting_yield(fanout->connection);
     delay_of(fanout->connection)->is_outage |=
         question->is_for_shard && forward_link_has_failed(link);
     forwarding_pause(fanout->connection, pause_ms);

@@ -3,6 +3,7 @@
 #include "base/headroom.h"
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "node/forwarding/collecting.h"
 #include "node/forwarding/delegation.h"
 #include "node/forwarding/destination.h"
 #include "node/forwarding/dismissal.h"
@@ -71,6 +72,9 @@ void forwarder_end_attempt(struct connection *connection) {
     struct attempt *attempt = &connection->forwarder->attempt;
     set_blocked(connection, NULL);
     attempt_queue_leave(connection);
+    if (UNLIKELY(attempt->share != NULL)) {
+        collecting_end(connection);
+    }
     buffer_free(&attempt->note);
     buffer_free(&attempt->marks);
     buffer_free(&attempt->cause);
@@ -182,6 +186,7 @@ static bool has_attempt(const struct worker *worker, const struct connection *co
  * does not return, so forwarder_take() ends its attempt when it sees the next request. */
 static void withhold(struct connection *connection, struct request *request) {
     attempt_queue_leave(connection); /* Other pops must not wait for this one. */
+    collecting_yield(connection);
     connection->forwarder->attempt.is_withheld = true;
     connection->forwarder->attempt.outage = (struct outage){}; /* A pause is not an outage. */
     request->is_withheld = true;
@@ -341,6 +346,7 @@ bool forwarder_pause(struct connection *connection, struct forward_link *link) {
     }
     worker->forwarding->figures.retries++;
     connection->is_diverted = true;
+    collecting_yield(connection);
     delay_of(connection)->is_outage |= link == NULL || forward_link_has_failed(link);
     forwarding_pause(connection, pause_ms);
     connection_mark_output(connection);
@@ -669,6 +675,7 @@ void forwarder_delegate(struct connection *connection, uint16_t node) {
 /* Whether the next request is a pipelined read that has not been ruled out for a read stretch. */
 static bool may_begin_stretch(const struct connection *connection) {
     return connection->requests->next + 1 < connection->requests->count &&
+           !connection->forwarder->attempt.is_discarded &&
            (next_request(connection)->command->command->flags & COMMAND_READONLY) != 0 &&
            connection->commands >= connection->forwarder->pace.resumes_at;
 }
@@ -700,7 +707,8 @@ void forwarder_depart(struct connection *connection) {
         operation->kind->advance(connection);
         return;
     }
-    if (backpressure_hold(connection)) {
+    if (backpressure_hold(connection) ||
+        (UNLIKELY(connection->forwarder->attempt.is_discarded) && collecting_hold(connection))) {
         return;
     }
     /* The main port forwards only FT commands, and does not show when a client's settings

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/forwarding/collecting.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/replica_reads.h"
@@ -402,10 +403,14 @@ static void take(struct tunnel *tunnel, struct span bytes) {
     if (UNLIKELY(inlet->messages.length != 0) && !remote_is_in_transaction(&connection->remote)) {
         inlet_publish(inlet);
     }
-    if (UNLIKELY(inlet->reader.collected != NULL) && !connection->is_away &&
-        connection->reply.bytes_max != 0 &&
+    if (LIKELY(inlet->reader.collected == NULL) || connection->is_away) {
+        return;
+    }
+    if (connection->reply.bytes_max != 0 &&
         reply_reader_bytes(&inlet->reader) > connection->reply.bytes_max) {
         connection_close_over_output(connection);
+    } else if (!connection->closes && !flight_has_landed(&inlet->flight)) {
+        collecting_review(connection); /* This may free the inlet. */
     }
 }
 

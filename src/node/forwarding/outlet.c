@@ -12,6 +12,7 @@
 #include "node/worker/pubsub/returned_messages.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/delays.h"
+#include "node/worker/running/long_commands.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/tick/connection_life.h"
 
@@ -260,6 +261,9 @@ static bool may_recall(const struct outlet *outlet, bool includes_unread) {
         return false;
     }
     const struct command_entry *entry = list->items[list->next].command;
+    if (connection->waits.place.hold == HOLD_LONG_COMMAND) {
+        return false;
+    }
     return delay_is_for_shard(connection) ||
            node_state(connection->home->node)->busy_error != NULL ||
            (entry != NULL && (entry->command->flags & COMMAND_BLOCKING) != 0);
@@ -285,6 +289,8 @@ static void unblock(struct tunnel *tunnel, bool is_error) {
         connection->is_diverted = true;
         connection_end_suspension(connection);
         parking_wake_connection(connection, HOLDS_ALL);
+    } else if (connection->requests != NULL && connection->requests->long_command != NULL) {
+        long_commands_cancel(connection);
     }
 }
 

@@ -52,6 +52,7 @@
 #include "node/worker/connection/error_samples.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/slow_log.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/hot/hot_tracking.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/slots/compacting.h"
@@ -170,6 +171,7 @@ static void node_init(struct server *server) {
     stop_init(&node->stop);
     quorum_init(&node->quorum, progress_of_quorum, node);
     slow_log_init(&node->slow_log);
+    work_budget_init(&node->work_budget);
     node->error_samples = error_samples_new(node->worker_count);
     node->info_history = info_history_new();
     node->hot_keys = hot_keys_new(node->worker_count);

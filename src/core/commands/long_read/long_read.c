@@ -18,6 +18,7 @@ struct long_read {
     atomic_int_least64_t duration_us;
     atomic_bool is_cut;
     atomic_bool is_released;
+    atomic_bool is_admitted; /* the waker's last answer */
 };
 
 /* Drops one reference, and frees the read with the last one. */
@@ -32,6 +33,9 @@ static void unreference(struct long_read *read) {
         memory_free(part);
     }
     buffer_free(&read->frame);
+    if (read->waker.release != NULL) {
+        read->waker.release(read->waker.context);
+    }
     memory_free(read);
 }
 
@@ -68,33 +72,46 @@ static bool write_step(struct read_part *part, size_t elements) {
     return is_done;
 }
 
+/* Tells the waker of the read's memory, and returns whether the read may take another step. */
+static bool ask_waker(struct long_read *read) {
+    const bool is_admitted =
+        read->waker.admit == NULL || read->waker.admit(read->waker.context, long_read_bytes(read));
+    atomic_store(&read->is_admitted, is_admitted);
+    return is_admitted;
+}
+
+/* A part that is only going to end needs no memory. */
+static bool may_step(struct open_read *open) {
+    struct long_read *read = LIST_ENTRY(open, struct read_part, open)->read;
+    return atomic_load(&read->is_released) || atomic_load(&read->is_cut) ||
+           atomic_load(&read->is_admitted) || ask_waker(read);
+}
+
 /* Advances a part, and ends it if it is complete or no longer wanted. */
 static void step(struct open_read *open, size_t elements) {
     struct read_part *part = LIST_ENTRY(open, struct read_part, open);
     struct long_read *read = part->read;
     const bool is_wanted = !atomic_load(&read->is_released);
     const bool ends = !is_wanted || atomic_load(&read->is_cut) || write_step(part, elements);
-    bool wakes = read->waker.wants_progress;
-    if (ends) {
-        open_read_remove(open);
-        store_charge(open->store, part->slot);
-        part->kind->end(part);
-        wakes |= atomic_fetch_sub(&read->open_parts, 1) == 1;
+    if (!ends) {
+        ask_waker(read);
+        return;
     }
-    if (wakes && is_wanted && read->waker.wake != NULL) {
+    open_read_remove(open);
+    store_charge(open->store, part->slot);
+    part->kind->end(part);
+    if (atomic_fetch_sub(&read->open_parts, 1) == 1 && is_wanted && read->waker.wake != NULL) {
         read->waker.wake(read->waker.context);
     }
-    if (ends) {
-        unreference(read);
-    }
+    unreference(read);
 }
 
 void *read_part_new(const struct call *call, const struct read_part_kind *kind, uint16_t slot,
                     size_t size_bytes) {
     ASSERT(call->environment->read_limits != NULL);
     struct read_part *part = memory_alloc_zeroed(size_bytes);
-    part->open =
-        (struct open_read){.store = call_store(call, slot), .hooks = &kind->hooks, .step = step};
+    part->open = (struct open_read){
+        .store = call_store(call, slot), .hooks = &kind->hooks, .step = step, .may_step = may_step};
     part->kind = kind;
     part->slot = slot;
     reply_init(&part->output, call->reply->protocol);

@@ -26,11 +26,14 @@ struct read_limits {
     int64_t (*clock_us)(void);
 };
 
-/* Is called on the thread that has taken a step. The context must outlive all steps. */
+/* The caller's side of a read. Each function may be NULL, and runs on any thread. */
 struct read_waker {
-    void (*wake)(void *context); /* or NULL */
+    void (*wake)(void *context); /* the read is done */
+    /* Takes the memory of the reply so far, and returns whether the read may take more. A read that
+     * must not is asked again before each step. It still advances if it delays a burial. */
+    bool (*admit)(void *context, size_t bytes);
+    void (*release)(void *context); /* the read has been freed */
     void *context;
-    bool wants_progress; /* after every step, and not only after the last one */
 };
 
 /* Takes what the command has written since the mark out of its reply. */

@@ -16,8 +16,11 @@
 #ifndef TARN_SEARCH_HOST_H
 #define TARN_SEARCH_HOST_H
 
+#include "base/units.h"
 #include "core/commands/call.h"
 #include "core/search/index/search_index.h"
+
+#define SEARCH_TIMEOUT_ERROR "SEARCH_TIMEOUT Timeout limit was reached"
 
 enum key_right { KEY_RIGHT_READ, KEY_RIGHT_WRITE };
 
@@ -27,7 +30,9 @@ struct search_host {
     /* The work that this run may do, in the units of core/search/index/search_index.h. The command
      * subtracts its work. It is positive when the run begins. */
     int64_t work_left;
+    size_t state_bytes_max; /* the run also ends once the state has this size */
     bool may_pause;
+    int64_t (*clock_us)(void); /* for the TIMEOUT of a run that may not pause; or NULL */
     /* The user's key patterns. Both functions are NULL for a user who may use all keys. */
     bool (*may_read_key)(const struct search_host *host, struct span key);
     bool (*may_use_prefix)(const struct search_host *host, struct span prefix,
@@ -43,6 +48,7 @@ struct search_host {
     void *state; /* NULL in the first run */
     void (*release)(void *state);
     bool is_unfinished;   /* the command needs another run */
+    bool is_settling;     /* the run has ended before an index was up to date */
     bool awaits_index;    /* an index waits for the disk or for memory, so that run can wait, too */
     bool lacks_memory;    /* an index cannot be completed, so the node ends the request with OOM */
     uint64_t next_stores; /* the stores that the next run needs, as bits; 0: all */
@@ -52,7 +58,11 @@ struct search_host {
 
 /* Returns a host for a command that runs at once, and may use all keys. */
 static inline struct search_host search_host_unlimited(void) {
-    return (struct search_host){.work_left = SEARCH_WORK_UNLIMITED};
+    return (struct search_host){.work_left = SEARCH_WORK_UNLIMITED, .state_bytes_max = SIZE_MAX};
+}
+
+static inline bool search_has_timed_out(uint64_t timeout_ms, int64_t duration_us) {
+    return timeout_ms != 0 && (uint64_t)duration_us / US_PER_MS >= timeout_ms;
 }
 
 /* Asks for another run, which gets `state`. */
@@ -68,6 +78,7 @@ static inline void search_host_pause(struct search_host *host, void *state,
 static inline bool search_host_settle(struct search_host *host, struct search_index *index,
                                       int64_t due_ms) {
     const bool is_settled = search_index_settle(index, due_ms, &host->work_left);
+    host->is_settling = !is_settled;
     host->awaits_index = !is_settled && host->work_left > 0;
     host->lacks_memory = host->awaits_index && search_index_lacks_memory(index);
     return is_settled;

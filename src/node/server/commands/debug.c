@@ -12,7 +12,7 @@
 #include "core/store/value.h"
 #include "node/moves/moves.h"
 #include "node/server/commands/server_commands.h"
-#include "node/worker/running/long_reads.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/store/notes.h"
 
 #include <errno.h>
@@ -450,7 +450,7 @@ static void set_active_expire_command(struct session *session) {
 }
 
 static void pause_long_reads_command(struct session *session) {
-    long_reads_pause(session->worker, !span_is(session->args[2], "0"));
+    work_budget_pause(session_node(session), !span_is(session->args[2], "0"));
     reply_ok(session->reply);
 }
 
@@ -529,7 +529,7 @@ static const struct subcommand {
     {"object", 3, 4, object_command, "key", "Shows how a key is stored internally."},
     {"pause-cron", 3, 3, accept_command, "<0|1>", "Accepted for compatibility, but has no effect."},
     {"pause-long-reads", 3, 3, pause_long_reads_command, "<0|1>",
-     "Resumes or pauses the reads that run in steps, such as KEYS."},
+     "Resumes or pauses the commands that run in steps, such as KEYS."},
     {"pause-moves", 3, 3, pause_moves_command, "<copying|catching-up|ending|committing|off>",
      "Pauses outgoing slot migrations at the given stage."},
     {"populate", 3, 5, populate_command, "count [prefix] [size]",

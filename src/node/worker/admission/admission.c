@@ -18,13 +18,12 @@
 #include "node/worker/connection/gate.h"
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/request/blocked.h"
 #include "node/worker/request/client_transaction.h"
 #include "node/worker/request/key_holds.h"
 #include "node/worker/request/script_needs.h"
 #include "node/worker/slots/cutting.h"
-#include "node/worker/slots/long_copy.h"
-#include "node/worker/slots/long_restore.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/subscriptions.h"
@@ -98,10 +97,10 @@ static enum admission for_client_eviction(const struct applicant *applicant) {
 }
 
 /* During an overflow, a pipeline waits until its client has read the earlier replies. A long
- * copy goes on, because other clients may be waiting for its keys. */
+ * command goes on, because other clients may be waiting for its keys or its memory. */
 static enum admission for_unread_replies(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
-    return hold_if(worker->overflow.is_on && !long_copy_has_begun(applicant->connection) &&
+    return hold_if(worker->overflow.is_on && !long_command_has_begun(applicant->connection) &&
                        overflow_holds(worker, applicant->connection),
                    applicant, HOLD_OUTPUT);
 }
@@ -688,17 +687,23 @@ static enum admission for_woken_write(const struct applicant *applicant) {
     return hold_if(writes && (worker->log_has_failed || has_made_way), applicant, HOLD_LOG_SPACE);
 }
 
-/* A write waits for a key that MIGRATE, a long RESTORE or a long copy holds. */
+/* A write waits for a key that MIGRATE, a repair or a long command holds. */
 static enum admission for_held_keys(const struct applicant *applicant) {
     const struct node *node = applicant->worker->node;
-    const bool waits =
-        key_holds_any(node) &&
-        (applicant->context == WOKEN
-             ? key_holds_has(node, applicant->command)
-             : meets_state(applicant) && !long_copy_has_begun(applicant->connection) &&
-                   key_holds_wait(node, applicant->connection, applicant->request) &&
-                   !long_restore_has_begun(applicant->connection, applicant->request));
-    return hold_if(waits, applicant, HOLD_KEY);
+    if (!key_holds_any(node)) {
+        return ADMISSION_GRANTED;
+    }
+    if (applicant->context == WOKEN) {
+        return hold_if(key_holds_has(node, applicant->command), applicant, HOLD_KEY);
+    }
+    const struct connection *connection = applicant->connection;
+    const bool holds_keys = long_command_has_begun(connection) &&
+                            (applicant->request->command->command->rules & RULE_SEARCHES) == 0;
+    const enum key_holder holder = meets_state(applicant) && !holds_keys
+                                       ? key_holds_wait(node, connection, applicant->request)
+                                       : KEY_HOLDER_NONE;
+    return hold_if(holder != KEY_HOLDER_NONE, applicant,
+                   holder == KEY_HOLDER_COMMAND ? HOLD_LONG_COMMAND : HOLD_KEY);
 }
 
 /* ---- resources for the run ---- */
@@ -810,8 +815,9 @@ __attribute__((noinline)) static enum admission at_maxmemory(struct worker *work
         return compressing_exempts(worker, connection, request) ? ADMISSION_GRANTED
                                                                 : held_for(worker, HOLD_MEMORY);
     }
-    /* A RESTORE that has begun is not refused for the memory that it has taken itself. */
-    if (long_restore_has_begun(connection, request)) {
+    /* A RESTORE that has begun is not refused for the memory of its own payload. */
+    if ((request->command->command->rules & RULE_RESTORES) != 0 &&
+        long_command_has_begun(connection)) {
         return ADMISSION_GRANTED;
     }
     refusal_reply(worker, connection, request->command, ADMISSION_OUT_OF_MEMORY);
@@ -863,11 +869,20 @@ static enum admission for_cold_values(const struct applicant *applicant) {
                : prepare_values(applicant->worker, applicant->connection, applicant->is_stopped);
 }
 
+/* Whether a KEYS may begin beside the unfinished ones. These may be waiting for the work budget, so
+ * a pattern that none of them has gets the chance to finish with a small reply. */
+static bool keys_may_begin(const struct connection *connection, const struct request *request) {
+    struct node *node = connection->home->node;
+    return atomic_load(&connection->home->keys_reads) < KEYS_READS_MAX ||
+           (work_budget_is_tight(node) && request->args_count > 1 &&
+            atomic_load(node_keys_pattern(node, request_args(connection, request)[1])) == 0);
+}
+
 /* KEYS waits while its worker has too many unfinished ones. */
 static enum admission for_keys_reads(const struct applicant *applicant) {
     const struct connection *connection = applicant->connection;
     const bool waits = command_is_keys(applicant->request->command) &&
-                       atomic_load(&connection->home->keys_reads) >= KEYS_READS_MAX;
+                       !keys_may_begin(connection, applicant->request);
     connection_next_request(connection)->awaits_store |= waits;
     return hold_if(waits, applicant, HOLD_KEYS_READ);
 }

@@ -71,7 +71,7 @@ static void plan_gather(const struct worker *worker, const struct connection *co
                         const struct command *command, struct route *route) {
     const struct node *node = worker->node;
     if ((command->flags & COMMAND_PUBSUB) == 0) {
-        const struct long_search *search = connection->requests->search;
+        const struct long_command *search = connection->requests->long_command;
         route->stores = search != NULL && search->next_stores != 0 ? search->next_stores
                                                                    : node_all_workers(node);
         return;

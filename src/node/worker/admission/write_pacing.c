@@ -117,7 +117,8 @@ static bool may_wait(const struct worker *worker, const struct connection *conne
                      const struct request *request) {
     const struct command *row = request->command->command;
     if (request_is_queued(connection, request) || request->is_step || request->awaits_pins ||
-        connection->plan.wait != NULL || connection->requests->restore != NULL ||
+        connection->plan.wait != NULL ||
+        ((row->rules & RULE_RESTORES) != 0 && long_command_has_begun(connection)) ||
         connection_has_exec_answers(connection) || !command_arity_fits(row, request->args_count)) {
         return false;
     }

@@ -114,8 +114,9 @@ size_t connection_memory_bytes(const struct connection *connection) {
         bytes += connection->requests->capacity * sizeof(struct request) +
                  connection->requests->spans_capacity * sizeof(struct span);
     }
-    if (connection->requests != NULL && connection->requests->search != NULL) {
-        bytes += connection->requests->search->state_bytes;
+    if (connection->requests != NULL && connection->requests->long_command != NULL &&
+        connection->requests->long_command->kind->has_large_reply) {
+        bytes += connection->requests->long_command->size_bytes;
     }
     if (connection->tracker != NULL) {
         bytes += sizeof(struct tracker) + connection->tracker->prefixes_bytes;

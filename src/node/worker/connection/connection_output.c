@@ -10,6 +10,7 @@
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/state/overload.h"
 #include "node/worker/state/subscriptions.h"
@@ -182,10 +183,23 @@ static void give_away(struct connection *connection) {
     detachment->take(detachment, &connection->transport);
 }
 
+/* Tells the work budget of a write. A piece keeps all its memory until it has been sent. */
+static void update_budget(struct connection *connection, size_t sent_bytes) {
+    if (UNLIKELY(connection->work.unsent_bytes != 0)) {
+        work_budget_note_write(connection, sent_bytes,
+                               connection->output.pieces_bytes + reply_bytes(&connection->reply) +
+                                   quorum_gate_bytes(connection));
+    }
+}
+
 static void output_finished(struct connection *connection) {
     connection_pieces_free(connection);
     reply_clear(&connection->reply);
+    if (UNLIKELY(connection->work.unsent_bytes != 0)) {
+        buffer_free(&connection->reply.buffer); /* It would count toward maxmemory from now on. */
+    }
     forget_sent(connection);
+    update_budget(connection, 0);
     connection->output.passed_bytes = 0;
     if (UNLIKELY(connection->quorum != NULL)) {
         quorum_gate_emptied(connection);
@@ -294,6 +308,7 @@ void connection_write(struct connection *connection) {
     output_sent(connection, result.bytes);
     connection_pass_output(connection);
     put_aside(connection);
+    update_budget(connection, result.bytes);
     if (result.bytes == wanted) {
         connection_mark_output(connection); /* The budget is used up: the next tick goes on. */
     } else {

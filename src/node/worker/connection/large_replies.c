@@ -14,6 +14,11 @@
 /* A reply below this fraction of the awaited one adds too little memory to wait. */
 #define COMPARABLE_PART 4
 
+/* Whether work_budget.h paces the command instead. */
+static bool has_work_budget(const struct command *command) {
+    return (command->rules & (RULE_READS_LONG | RULE_SEARCHES)) != 0;
+}
+
 /* Returns a nonzero hash of the request's kind. `items` counts its arguments or queued commands. */
 static uint64_t kind_of(const struct queued_command *command, uint32_t items) {
     const uint32_t magnitude = items > FEW_ITEMS_MAX ? (uint32_t)__builtin_clz(items) : 0;
@@ -40,13 +45,13 @@ void large_replies_note(const struct connection *connection, const struct queued
     struct node *node = connection->home->node;
     const size_t bytes = reply_own_bytes(&connection->reply);
     if (node->store_options->maxmemory == 0 || bytes < OVERFLOW_CLIENT_BYTES_MIN ||
-        !overflow_applies_to(connection)) {
+        !overflow_applies_to(connection) || has_work_budget(command->command->command)) {
         return;
     }
     struct large_replies *state = &node->counters.large_replies;
     const bool is_exec = (command->command->command->rules & RULE_RUNS_QUEUE) != 0;
     const uint64_t kind =
-        kind_of(command, is_exec ? connection->exec_commands : command->args_count);
+        kind_of(command, is_exec ? connection->work.exec_commands : command->args_count);
     atomic_store(&state->kinds[kind % NODE_LARGE_KINDS].hash, kind);
     atomic_store(&state->kinds[kind % NODE_LARGE_KINDS].bytes, bytes);
     if (!is_awaited(state) || is_comparable(state, bytes)) {
@@ -71,15 +76,16 @@ static bool is_waiting(const struct worker *worker) {
            overflow_may_exceed_allowance(worker);
 }
 
-/* Whether the form of the request allows a large reply. A long read is paced as it runs instead. */
+/* Whether the form of the request allows a large reply. */
 static bool may_be_large(const struct connection *connection, const struct request *request) {
     const struct command *command = request->command->command;
     if (connection_in_multi(connection)) {
         return (command->rules & RULE_RUNS_QUEUE) != 0 &&
                (connection->transaction->commands_count > FEW_ITEMS_MAX ||
-                transaction_has_rule(connection, RULE_READS_LONG | RULE_RUNS_SCRIPT));
+                transaction_has_rule(connection,
+                                     RULE_READS_LONG | RULE_SEARCHES | RULE_RUNS_SCRIPT));
     }
-    return (command->rules & RULE_READS_LONG) == 0 &&
+    return !has_work_budget(command) &&
            ((command->flags & COMMAND_FAST) == 0 || request->args_count > FEW_ITEMS_MAX);
 }
 
@@ -114,7 +120,7 @@ bool large_replies_hold(struct worker *worker, const struct connection *connecti
     return true;
 }
 
-bool large_replies_pause_reads(struct worker *worker) {
+bool large_replies_are_awaited(struct worker *worker) {
     if (!is_waiting(worker)) {
         return false;
     }

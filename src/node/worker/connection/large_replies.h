@@ -4,9 +4,10 @@
  *
  *  1. The node waits until the newest large reply has been sent, or its client has left. It waits
  *     for at most OVERFLOW_STALL_MS per reply, so that a slow reader cannot block the others.
- *  2. Meanwhile, long reads pause. So do requests of a kind that has had a reply of comparable size
- *     before. A kind is a command or script, and for a long request its number of arguments or
- *     queued commands, within a factor of two. Other requests never wait.
+ *  2. Meanwhile, requests wait if their kind has had a reply of comparable size before. A kind is a
+ *     command or script, and for a long request its number of arguments or queued commands, within
+ *     a factor of two. Other requests never wait here. Long reads and searches are paced by
+ *     work_budget.h instead.
  *
  * Races between workers can only admit one more reply, or make a wait last its full time.
  *
@@ -27,7 +28,7 @@ void large_replies_end_wait(const struct connection *connection);
  * stop. */
 bool large_replies_hold(struct worker *worker, const struct connection *connection,
                         const struct request *request);
-/* Whether the long reads in the worker's store must pause. If so, arranges the next try. */
-bool large_replies_pause_reads(struct worker *worker);
+/* Whether the wait of rule 1 lasts. If so, schedules a tick. */
+bool large_replies_are_awaited(struct worker *worker);
 
 #endif

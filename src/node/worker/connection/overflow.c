@@ -1,11 +1,13 @@
 #include "node/worker/connection/overflow.h"
 
+#include "base/compare.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/connection_control.h"
 #include "node/worker/connection/connection_input.h"
 #include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/state/deadlines.h"
 #include "node/worker/state/shortage.h"
@@ -71,9 +73,11 @@ uint64_t overflow_urgent_bytes(const struct node *node) {
     return excess_over(node, node_counted_memory(node), URGENT_PART);
 }
 
-/* Returns how far the overflow exceeds the allowance, or 0. */
+/* Returns how far the overflow exceeds the allowance, or unsent replies the work budget; or 0. */
 static uint64_t excess_of(const struct node *node) {
-    return excess_over(node, used_bytes_of(node), 1);
+    const uint64_t counted_excess = excess_over(node, used_bytes_of(node), 1);
+    const uint64_t unsent_excess = work_budget_unsent_excess(node);
+    return LARGER(counted_excess, unsent_excess);
 }
 
 bool overflow_may_exceed_allowance(const struct worker *worker) {
@@ -81,12 +85,13 @@ bool overflow_may_exceed_allowance(const struct worker *worker) {
     const int64_t growth = node_unmeasured_bytes(node) +
                            memory_thread_bytes(&worker->usage.thread) -
                            atomic_load(&worker->usage.thread_bytes);
-    return excess_over(node, used_bytes_of(node) + (growth > 0 ? (uint64_t)growth : 0), 1) > 0;
+    return excess_over(node, used_bytes_of(node) + (growth > 0 ? (uint64_t)growth : 0), 1) > 0 ||
+           work_budget_unsent_excess(node) > 0;
 }
 
 bool overflow_applies_to(const struct connection *connection) {
     return (connection->flags & CONNECTION_NO_EVICT) == 0 && connection->face != FACE_TUNNEL &&
-           (connection->remote.transit_bound == 0 ||
+           (connection->remote.transit_bound == 0 || connection->work.unsent_bytes != 0 ||
             transit_covers_clients(connection->home->node));
 }
 
@@ -349,7 +354,7 @@ void overflow_review(struct worker *worker, bool has_grown) {
         }
     }
     const uint64_t excess = excess_of(node);
-    worker->overflow.is_on = excess_over(node, used_bytes_of(node), URGENT_PART) > 0;
+    worker->overflow.is_on = excess > 0 || excess_over(node, used_bytes_of(node), URGENT_PART) > 0;
     const enum removal_means means =
         excess > 0 ? means_against_excess(worker) : REMOVAL_BY_EVICTING;
     if (means != REMOVAL_BY_EVICTING) {

@@ -1,6 +1,7 @@
 #include "node/worker/connection/transit.h"
 
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/work_budget.h"
 
 /* Returns the size of the connection's buffers, without the large arguments of a parsed request. */
 static size_t buffered_bytes(const struct connection *connection) {
@@ -9,8 +10,7 @@ static size_t buffered_bytes(const struct connection *connection) {
                    (connection->input.large == NULL ? 0 : connection->input.large_length) +
                    connection->remote.arriving_bytes + connection->remote.operation_bytes +
                    connection->reply.buffer.capacity + connection->reply.blocks_bytes +
-                   connection->output.pieces_bytes + quorum_gate_bytes(connection) +
-                   long_reads_bytes(connection);
+                   connection->output.pieces_bytes + quorum_gate_bytes(connection);
     if (transaction != NULL) {
         bytes += transaction->queued_bytes +
                  (transaction->answers == NULL ? 0 : reply_bytes(transaction->answers));
@@ -85,7 +85,7 @@ void transit_remove(struct node *node, size_t bytes) {
 }
 
 uint64_t transit_bound(const struct node *node) {
-    uint64_t bound = atomic_load(&node->counters.transit_bound);
+    uint64_t bound = atomic_load(&node->counters.transit_bound) + work_budget_bound(node);
     for (uint32_t i = 0; i < node->worker_count; i++) {
         if (atomic_load(&node->workers[i]->usage.has_undeclared_transit)) {
             return UINT64_MAX;

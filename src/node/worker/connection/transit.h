@@ -1,7 +1,7 @@
 /* Transit memory: large requests and replies that pass through this node on their way to or from
  * another one. They are not this node's data, so they must not cause evictions or OOM errors.
  * The same holds for messages that wait for the cluster bus or for another worker, for replies on
- * a node with value compression, and for the new slabs of a long copy (slots/long_copy.h).
+ * a node with value compression, and for the memory of long commands (work_budget.h).
  *
  * maxmemory applies to what the allocator reports, and a value in transit is copied several times.
  * The copies are not tracked one by one. Each connection declares an upper bound, and the counted

@@ -1,5 +1,6 @@
 #include "node/worker/request/key_holds.h"
 
+#include "base/compare.h"
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "node/worker/request/databases.h"
@@ -49,6 +50,7 @@ bool key_holds_add(struct node *node, struct key_hold *hold) {
         list_push_back(&holds->buckets[hold->hash % KEY_HOLDS_BUCKETS], &hold->link);
         atomic_fetch_add(&holds->count, 1);
         atomic_fetch_add(&holds->wide_count, !hold->is_narrow);
+        atomic_fetch_add(&holds->transfer_count, !hold->is_command);
     }
     mutex_unlock(&holds->mutex);
     return is_ours;
@@ -61,7 +63,9 @@ void key_holds_remove(struct node *node, struct key_hold *hold) {
         list_remove(&hold->link);
         atomic_fetch_sub(&holds->count, 1);
         atomic_fetch_sub(&holds->wide_count, !hold->is_narrow);
+        atomic_fetch_sub(&holds->transfer_count, !hold->is_command);
         parking_wake(node, HOLD_KEY);
+        parking_wake(node, HOLD_LONG_COMMAND);
     }
     mutex_unlock(&holds->mutex);
 }
@@ -74,77 +78,100 @@ void key_holds_wake(struct node *node) {
 
 /* ---- who has to wait ---- */
 
-bool key_holds_has_key(const struct node *node, struct span key) {
-    struct key_holds *holds = node->key_holds;
-    mutex_lock(&holds->mutex);
-    const bool is_held = find(holds, hash_of(node, key), key) != NULL;
-    mutex_unlock(&holds->mutex);
-    return is_held;
+static enum key_holder holder_of(const struct key_hold *hold) {
+    return hold == NULL       ? KEY_HOLDER_NONE
+           : hold->is_command ? KEY_HOLDER_COMMAND
+                              : KEY_HOLDER_TRANSFER;
 }
 
-/* Whether any hold is not narrow. */
-static bool has_wide(const struct node *node) {
-    return atomic_load(&node->key_holds->wide_count) != 0;
+static enum key_holder higher(enum key_holder one, enum key_holder other) {
+    return LARGER(one, other);
+}
+
+static enum key_holder holder_of_key(const struct node *node, struct span key) {
+    struct key_holds *holds = node->key_holds;
+    mutex_lock(&holds->mutex);
+    const enum key_holder holder = holder_of(find(holds, hash_of(node, key), key));
+    mutex_unlock(&holds->mutex);
+    return holder;
+}
+
+bool key_holds_has_key(const struct node *node, struct span key) {
+    return holder_of_key(node, key) != KEY_HOLDER_NONE;
+}
+
+/* Returns who has the holds that are not narrow. */
+static enum key_holder wide_holder(const struct node *node) {
+    return atomic_load(&node->key_holds->wide_count) == 0       ? KEY_HOLDER_NONE
+           : atomic_load(&node->key_holds->transfer_count) == 0 ? KEY_HOLDER_COMMAND
+                                                                : KEY_HOLDER_TRANSFER;
 }
 
 /* Scripts may write keys that they do not name, of any slot that this node serves. */
-static bool has_served(const struct node *node) {
+static enum key_holder served_holder(const struct node *node) {
     struct key_holds *holds = node->key_holds;
     const struct cluster *cluster = node->cluster;
-    if (cluster == NULL || !has_wide(node)) {
-        return has_wide(node);
+    if (cluster == NULL || wide_holder(node) == KEY_HOLDER_NONE) {
+        return wide_holder(node);
     }
-    bool is_held = false;
+    enum key_holder holder = KEY_HOLDER_NONE;
     mutex_lock(&holds->mutex);
-    for (size_t i = 0; i < KEY_HOLDS_BUCKETS && !is_held; i++) {
+    for (size_t i = 0; i < KEY_HOLDS_BUCKETS && holder != KEY_HOLDER_TRANSFER; i++) {
         LIST_FOR_EACH(link, &holds->buckets[i]) {
             const struct key_hold *hold = LIST_ENTRY(link, struct key_hold, link);
             const uint16_t slot = hold->is_unsharded ? SLOT_ANCHOR : slot_of_key(hold->key);
-            is_held |= !hold->is_narrow && (map_slot_owner(cluster->map, slot) == cluster->myself ||
-                                            cluster->map->slots[slot].importer == cluster->myself);
+            if (!hold->is_narrow && (map_slot_owner(cluster->map, slot) == cluster->myself ||
+                                     cluster->map->slots[slot].importer == cluster->myself)) {
+                holder = higher(holder, holder_of(hold));
+            }
         }
     }
     mutex_unlock(&holds->mutex);
-    return is_held;
+    return holder;
 }
 
-/* Whether the command may use a held key. */
-static bool uses_held_key(const struct node *node, const struct queued_command *queued) {
+/* Returns who holds the keys that the command may use. */
+static enum key_holder holder_for(const struct node *node, const struct queued_command *queued) {
     const struct command *command = queued->command->command;
     const bool is_script = (command->rules & RULE_RUNS_SCRIPT) != 0;
-    if (is_script && has_served(node)) {
-        return true;
-    }
-    bool is_held = false;
+    enum key_holder holder = is_script ? served_holder(node) : KEY_HOLDER_NONE;
     struct key_walk keys;
     for (key_walk_begin(&keys, queued); key_walk_next(&keys);) {
-        is_held = is_held || key_holds_has_key(node, keys.key);
+        holder =
+            holder == KEY_HOLDER_TRANSFER ? holder : higher(holder, holder_of_key(node, keys.key));
     }
-    return is_held || keys.is_unknown ||
-           (!is_script && keys.count == 0 && command->keys[0].flags == 0 && has_wide(node));
+    if (keys.is_unknown) {
+        return higher(KEY_HOLDER_COMMAND, wide_holder(node));
+    }
+    return !is_script && keys.count == 0 && command->keys[0].flags == 0 ? wide_holder(node)
+                                                                        : holder;
+}
+
+static bool writes_keys(const struct queued_command *queued) {
+    const struct command *row = queued->command->command;
+    return (needs_access(row, row->flags) & ACCESS_KEYS) != 0;
 }
 
 bool key_holds_has(const struct node *node, const struct queued_command *queued) {
-    const struct command *row = queued->command->command;
-    return (needs_access(row, row->flags) & ACCESS_KEYS) != 0 && uses_held_key(node, queued);
+    return writes_keys(queued) && holder_for(node, queued) != KEY_HOLDER_NONE;
 }
 
 /* A part of a cross-shard transaction also waits for the keys that it only reads or watches. */
-bool key_holds_wait(const struct node *node, const struct connection *connection,
-                    const struct request *request) {
+enum key_holder key_holds_wait(const struct node *node, const struct connection *connection,
+                               const struct request *request) {
+    enum key_holder holder = KEY_HOLDER_NONE;
     if (!key_holds_any(node) || request_is_queued(connection, request)) {
-        return false;
+        return holder;
     }
     const bool will_pin = request->is_step && remote_step_of(connection).will_pin;
-    bool waits = false;
     for (struct request_walk walk = databases_walk(connection, request);
-         !waits && request_walk_next(&walk);) {
-        waits = will_pin ? needs_data(walk.command->command->command) &&
-                               uses_held_key(node, walk.command)
-                         : key_holds_has(node, walk.command);
+         holder != KEY_HOLDER_TRANSFER && request_walk_next(&walk);) {
+        if (will_pin ? needs_data(walk.command->command->command) : writes_keys(walk.command)) {
+            holder = higher(holder, holder_for(node, walk.command));
+        }
     }
-    for (uint32_t i = 0; will_pin && !waits && i < connection->transaction->watched_count; i++) {
-        waits = key_holds_has_key(node, connection->transaction->watched[i].key);
+    for (uint32_t i = 0; will_pin && i < connection->transaction->watched_count; i++) {
+        holder = higher(holder, holder_of_key(node, connection->transaction->watched[i].key));
     }
-    return waits;
+    return holder;
 }

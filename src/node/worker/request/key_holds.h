@@ -32,12 +32,17 @@ struct key_hold {
     const void *owner; /* who holds it */
     bool is_unsharded; /* the key is in an unsharded database, so its slot is SLOT_ANCHOR */
     bool is_narrow;
+    bool is_command; /* the holder is a long command, which awaits no other server */
 };
+
+/* Who holds the keys of a request. If there are several holders, the highest value applies. */
+enum key_holder : uint8_t { KEY_HOLDER_NONE, KEY_HOLDER_COMMAND, KEY_HOLDER_TRANSFER };
 
 struct key_holds {
     struct mutex mutex;
     atomic_size_t count;
-    atomic_size_t wide_count; /* of the holds that are not narrow */
+    atomic_size_t wide_count;     /* of the holds that are not narrow */
+    atomic_size_t transfer_count; /* of the holds without is_command; none of them is narrow */
     struct list buckets[KEY_HOLDS_BUCKETS];
 };
 
@@ -60,9 +65,9 @@ static inline bool key_holds_any(const struct node *node) {
 bool key_holds_has_key(const struct node *node, struct span key);
 /* The command writes what is held. */
 bool key_holds_has(const struct node *node, const struct queued_command *queued);
-/* The request does, or its queue. PIN also waits for the keys that it reads or watches, because
- * they must not change while their slots are locked. */
-bool key_holds_wait(const struct node *node, const struct connection *connection,
-                    const struct request *request);
+/* Returns who holds the keys that the request or its queue writes. PIN also waits for the keys that
+ * it reads or watches, because they must not change while their slots are locked. */
+enum key_holder key_holds_wait(const struct node *node, const struct connection *connection,
+                               const struct request *request);
 
 #endif

@@ -39,6 +39,10 @@ struct delay *delay_of(struct connection *connection) {
     return delay;
 }
 
+void delay_forget(struct connection *connection) {
+    connection_next_request(connection)->is_delayed = false;
+}
+
 /* Whether the client has closed or reset the connection, possibly after input that is unread. A
  * waiting connection stops reading at its first event, so a quiet one needs no system call. */
 static bool client_has_left(struct connection *connection) {

@@ -8,6 +8,7 @@
  *     waited for the request and then given up.
  *  3. The timeout of a blocking command includes its delay. A command that has not run yet gets at
  *     least DELAY_GRACE_MS, so that a brief delay does not hide an element that exists.
+ *     A wait for a long command is no delay, because Redis would not have read the request yet.
  *  4. A connection lingers if its input ends while replies wait for a quorum or a read lease. Its
  *     client may be gone, so the time and the number of such connections are limited.
  *
@@ -34,6 +35,9 @@ struct connection;
 
 /* Returns the delay of the next request. The first call for a request starts the clock. */
 struct delay *delay_of(struct connection *connection);
+/* Ends the delay of the next request, so that the clock starts again. Runs on the worker that has
+ * the connection. */
+void delay_forget(struct connection *connection);
 /* Whether rules 1 and 2 drop the next request, with grace_ms in place of DELAY_GRACE_MS. */
 bool delay_is_abandoned(struct connection *connection, int64_t grace_ms);
 /* Whether rule 3 ends the next request, which has not run. */

@@ -15,6 +15,7 @@
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/slow_log.h"
 #include "node/worker/connection/waits.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/notices.h"
@@ -24,13 +25,12 @@
 #include "node/worker/request/session.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/crash_details.h"
+#include "node/worker/running/long_commands.h"
 #include "node/worker/running/long_reads.h"
 #include "node/worker/running/searching.h"
 #include "node/worker/running/stop_runner.h"
 #include "node/worker/running/waiter.h"
 #include "node/worker/slots/compacting.h"
-#include "node/worker/slots/long_copy.h"
-#include "node/worker/slots/long_restore.h"
 #include "node/worker/slots/slot_load.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/store/notes.h"
@@ -198,17 +198,25 @@ __attribute__((always_inline)) static inline int64_t finish(struct worker *worke
     return duration_us;
 }
 
+/* Charges the connection and the tick for an unfinished run that has just ended. Returns the run's
+ * duration. */
+static int64_t charge_step(struct worker *worker, struct connection *connection,
+                           const struct execution_timer *timer) {
+    const int64_t duration_us =
+        timer->started_us == 0 ? 0 : worker->executor.clock_us() - timer->started_us;
+    const uint64_t cost_us = schedule_command_us(&worker->schedule, duration_us, 1);
+    connection->account.used_us += cost_us;
+    worker->work.command_us += cost_us;
+    return duration_us;
+}
+
 /* Returns whether the command has left a long read. If so, this run counts toward the time of the
  * read and of the tick, and the other bookkeeping waits for answer_long_read(). */
 static inline bool defer_finish(struct worker *worker, struct connection *connection,
                                 const struct execution_timer *timer) {
     struct long_read *read = worker->executor.environment.long_read;
-    if (UNLIKELY(read != NULL) && timer->started_us != 0) {
-        const int64_t duration_us = worker->executor.clock_us() - timer->started_us;
-        const uint64_t cost_us = schedule_command_us(&worker->schedule, duration_us, 1);
-        long_read_add_time(read, duration_us);
-        connection->account.used_us += cost_us;
-        worker->work.command_us += cost_us;
+    if (UNLIKELY(read != NULL)) {
+        long_read_add_time(read, charge_step(worker, connection, timer));
     }
     return read != NULL;
 }
@@ -345,95 +353,51 @@ static enum dispatch_outcome run_in_steps(struct worker *worker, struct connecti
     return DISPATCH_DONE;
 }
 
-/* Runs a RESTORE with a large payload for a bounded time. Only its last run counts as a command. */
-static enum dispatch_outcome run_restore(struct worker *worker, struct connection *connection,
-                                         const struct queued_command *command,
-                                         const struct request *request) {
-    struct call call = call_of(worker, connection, command);
-    call.restoring = long_restore_resume(worker, connection, request);
-    size_t reply_before = reply_bytes(&connection->reply);
-    struct execution_timer timer =
-        executor_begin(&worker->executor, command->command, &connection->reply, false);
-    executor_run(&worker->executor, &call);
-    if (call.restoring->is_unfinished) {
-        long_restore_pause(worker, connection->requests->restore);
-        return hold_for(worker, HOLD_WOKEN);
-    }
-    connection->flags |= CONNECTION_FOLLOWS;
-    finish_data(worker, connection, command, request, &timer, reply_before);
-    return DISPATCH_DONE;
-}
-
-/* Runs RENAME, COPY or MOVE, which prepare a large value in several runs. Only the first run counts
- * as an access to the keys. Only the last one counts as a command, with the time of all. */
-static enum dispatch_outcome run_copy(struct worker *worker, struct connection *connection,
+/* Does one run of a long command. Only the last run counts as a command, with the time of all. */
+static enum dispatch_outcome run_long(struct worker *worker, struct connection *connection,
                                       const struct queued_command *command,
-                                      const struct request *request) {
-    struct executor *executor = &worker->executor;
-    const bool has_begun = long_copy_has_begun(connection);
-    const uint64_t hits = executor->environment.hits;
-    struct copying first;
+                                      const struct long_kind *kind) {
+    static const enum hold holds[] = {[LONG_PAUSED] = HOLD_WOKEN,
+                                      [LONG_AWAITS_INDEX] = HOLD_INDEX,
+                                      [LONG_AWAITS_BUDGET] = HOLD_WORK_BUDGET};
+    const struct request *request = connection_next_request(connection);
+    const struct long_command *earlier = connection->requests->long_command;
+    const int64_t earlier_us = earlier == NULL ? 0 : earlier->ran_us;
     struct call call = call_of(worker, connection, command);
     copy_key(&call, request->first_key, request);
-    call.no_touch |= has_begun;
-    call.copying = long_copy_resume(worker, connection->requests, &first);
     const size_t reply_before = reply_bytes(&connection->reply);
     struct execution_timer timer =
-        executor_begin(executor, command->command, &connection->reply, has_begun);
-    executor_run(executor, &call);
-    if (call.copying->is_unfinished) {
-        const int64_t step_us = timer.started_us == 0 ? 0 : executor->clock_us() - timer.started_us;
-        executor->environment.hits = hits;
-        worker->work.command_us += schedule_command_us(&worker->schedule, step_us, 1);
-        worker->is_late = true;
-        long_copy_pause(worker, connection->requests, call.copying, step_us);
-        return hold_for(worker, HOLD_WOKEN);
+        executor_begin(&worker->executor, command->command, &connection->reply, earlier != NULL);
+    const enum long_step step = long_commands_run(
+        kind, (struct long_call){
+                  .worker = worker, .connection = connection, .request = command, .call = &call});
+    if (step == LONG_AWAITS_BUDGET) {
+        return hold_for(worker, holds[step]);
     }
-    timer.started_us -= long_copy_end(worker, connection->requests, call.copying);
+    if (step != LONG_DONE) {
+        connection->requests->long_command->ran_us += charge_step(worker, connection, &timer);
+        worker->is_late = true;
+        return step == LONG_AWAITS_VALUES ? DISPATCH_FETCH : hold_for(worker, holds[step]);
+    }
+    timer.started_us -= earlier_us;
     gate_run(worker, connection, command, request);
     finish_data(worker, connection, command, request, &timer, reply_before);
-    return DISPATCH_DONE;
-}
-
-/* Runs one step of a command with RULE_SEARCHES, or all steps unless `may_pause`. Only the last run
- * counts as a command, with the time of all. */
-static enum dispatch_outcome run_search(struct worker *worker, struct connection *connection,
-                                        const struct queued_command *command, bool may_pause) {
-    struct executor *executor = &worker->executor;
-    struct call call = call_of(worker, connection, command);
-    struct searching searching;
-    searching_begin(&searching, worker, connection, command, may_pause);
-    const bool has_begun = searching.host.state != NULL;
-    struct execution_timer timer =
-        executor_begin(executor, command->command, &connection->reply, true);
-    executor_run(executor, &call);
-    connection->flags |= CONNECTION_FOLLOWS;
-    if (has_begun && call.changes > 0 && gate_is_write(&call)) {
-        notes_add_step(worker, connection, command, call.changes);
-    }
-    if (searching.host.lacks_memory) {
-        searching_refuse(&searching, command->args[1]);
-    } else if (searching.host.is_unfinished) {
-        const int64_t step_us = executor->clock_us() - timer.started_us;
-        const uint64_t cost_us = schedule_command_us(&worker->schedule, step_us, 1);
-        connection->account.used_us += cost_us;
-        worker->work.command_us += cost_us;
-        worker->is_late = true;
-        if (notes_may_be_due(worker)) { /* FT.DROPINDEX DD is noted with its first step. */
-            notes_end_command(worker, connection, command, 0);
-        }
-        return searching_pause(&searching, step_us)
-                   ? DISPATCH_FETCH
-                   : hold_for(worker, searching.host.awaits_index ? HOLD_INDEX : HOLD_WOKEN);
-    }
-    const int64_t earlier_us = searching_end(&searching);
-    timer.started_us -= earlier_us;
-    finish(worker, connection, command, &timer);
     /* The schedule has been charged for the earlier runs already. */
     const uint64_t charged_us = schedule_command_us(&worker->schedule, earlier_us, 1);
     connection->account.used_us -= charged_us;
     worker->work.command_us -= charged_us;
     return DISPATCH_DONE;
+}
+
+/* Runs a command with RULE_SEARCHES in a transaction or a script. */
+static void run_search(struct worker *worker, struct connection *connection,
+                       const struct queued_command *command) {
+    struct call call = call_of(worker, connection, command);
+    const struct execution_timer timer =
+        executor_begin(&worker->executor, command->command, &connection->reply, true);
+    searching_run_at_once(&(struct long_call){
+        .worker = worker, .connection = connection, .request = command, .call = &call});
+    finish(worker, connection, command, &timer);
 }
 
 /* ---- gathers ---- */
@@ -516,7 +480,7 @@ static void run(struct worker *worker, struct connection *connection,
                 const struct queued_command *command, const struct request *known) {
     const struct command *row = command->command->command;
     if (UNLIKELY((row->rules & RULE_SEARCHES) != 0)) {
-        run_search(worker, connection, command, false);
+        run_search(worker, connection, command);
     } else if (UNLIKELY((row->flags & COMMAND_GATHERS) != 0)) {
         run_gather(worker, connection, command);
     } else if (row->session == NULL) {
@@ -765,8 +729,8 @@ run_read(struct worker *worker, struct connection *connection, const struct queu
     const struct reply_mark mark = reply_mark_here(&connection->reply);
     const unsigned flags = command->command->command->flags;
     enum dispatch_outcome outcome = DISPATCH_DONE;
-    environment->read_limits = UNLIKELY(worker->overflow.is_on)
-                                   ? long_reads_overflow_limits(connection)
+    environment->read_limits = UNLIKELY(work_budget_is_tight(worker->node))
+                                   ? &long_reads_tight_limits
                                    : &long_reads_limits;
     if ((flags & COMMAND_BLOCKING) != 0) {
         outcome = run_waiting(worker, connection, command);
@@ -776,6 +740,10 @@ run_read(struct worker *worker, struct connection *connection, const struct queu
         run_data(worker, connection, command, request, true);
     }
     environment->read_limits = NULL;
+    if (UNLIKELY(connection->reply.buffer.length - mark.at >= WORK_BUDGET_FREE_BYTES) &&
+        outcome == DISPATCH_DONE && environment->long_read == NULL) {
+        work_budget_add_reply(connection, connection->reply.buffer.length - mark.at);
+    }
     return LIKELY(environment->long_read == NULL)
                ? outcome
                : begin_long_read(worker, connection, command, mark);
@@ -901,14 +869,11 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     if (UNLIKELY(route->kind == ROUTE_IN_STEPS)) {
         return run_in_steps(worker, connection, &command);
     }
-    if (UNLIKELY(long_restore_is_wanted(request))) {
-        return run_restore(worker, connection, &command, request);
-    }
-    if ((row->rules & RULE_COPIES_VALUE) != 0) {
-        return run_copy(worker, connection, &command, request);
-    }
-    if ((row->rules & RULE_SEARCHES) != 0) {
-        return run_search(worker, connection, &command, true);
+    if (UNLIKELY((row->rules & (RULE_RESTORES | RULE_COPIES_VALUE | RULE_SEARCHES)) != 0)) {
+        const struct long_kind *kind = long_commands_kind_of(request);
+        if (kind != NULL) {
+            return run_long(worker, connection, &command, kind);
+        }
     }
     run(worker, connection, &command, request);
     return DISPATCH_DONE;
@@ -950,8 +915,7 @@ __attribute__((noinline)) static enum dispatch_outcome turn_away(struct worker *
         };
         return outcomes[admission];
     }
-    long_copy_drop(long_copy_take(connection->requests));
-    long_search_drop(&connection->requests->search);
+    long_commands_drop(long_commands_take(connection->requests));
     if (connection->face == FACE_TUNNEL) {
         remote_notify_answer(connection, mark);
     }

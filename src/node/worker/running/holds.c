@@ -9,6 +9,7 @@
 #include "node/worker/connection/large_replies.h"
 #include "node/worker/connection/overflow.h"
 #include "node/worker/connection/refusal.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/running/delays.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/connection_state.h"
@@ -47,7 +48,7 @@ static bool at_deadline(struct worker *worker) {
 /* The timer also ends this wait, because no event announces that a request no longer counts as
  * large. */
 static bool large_reply_has_left(struct worker *worker) {
-    return !worker->overflow.is_on || !large_replies_pause_reads(worker) || at_timer(worker);
+    return !worker->overflow.is_on || !large_replies_are_awaited(worker) || at_timer(worker);
 }
 
 /* This tick's write stage may end the wait, so another tick must follow. */
@@ -82,6 +83,11 @@ static bool lease_wait_is_over(struct worker *worker) {
 /* Each tick lets some small writes pass while values are being compressed. */
 static bool writes_are_exempt(struct worker *worker) {
     return shortage_can_compress(worker->node);
+}
+
+/* No event announces that the open KEYS commands have begun to wait for the work budget. */
+static bool keys_may_overtake(struct worker *worker) {
+    return at_timer(worker) && work_budget_is_tight(worker->node);
 }
 
 /* ---- the rows ---- */
@@ -119,13 +125,15 @@ static const struct hold_row rows[HOLDS] = {
     ROW(LOADING, WAIT_FOR_LOADING, loading_wait_is_over),
     ROW(LEASE, WAIT_FOR_CLUSTER, lease_wait_is_over),
     ROW(KEY, WAIT_FOR_MOVE),
+    ROW(LONG_COMMAND, WAIT_FOR_STORE),
     ROW(FEATURES, WAIT_FOR_CLUSTER),
     ROW(PLAN, WAIT_FOR_CLUSTER),
     ROW(MEMORY, WAIT_FOR_MEMORY, writes_are_exempt, .retries_first = true),
     ROW(PUBLISH, WAIT_FOR_MEMORY, .retries_first = true),
     ROW(TOKEN, WAIT_FOR_STORE),
-    ROW(KEYS_READ, WAIT_FOR_STORE),
+    ROW(KEYS_READ, WAIT_FOR_STORE, keys_may_overtake),
     ROW(INDEX, WAIT_FOR_COLD, at_deadline),
+    ROW(WORK_BUDGET, WAIT_FOR_MEMORY, at_timer),
     ROW(VALIDATION, WAIT_FOR_NOTHING, at_deadline),
     ROW(KEEP, WAIT_FOR_NOTHING, at_timer),
 };

@@ -4,13 +4,12 @@
 #include "base/io/clock.h"
 #include "core/store/open_reads.h"
 #include "node/worker/connection/connection_output.h"
-#include "node/worker/connection/large_replies.h"
-#include "node/worker/connection/overflow.h"
-#include "node/worker/connection/transit.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/crash_details.h"
 #include "node/worker/slots/slot_load.h"
+#include "node/worker/state/deadlines.h"
 
 /* No step begins once the reads of a store have run this long in one tick. */
 #define TICK_US 250
@@ -25,33 +24,25 @@
     }
 
 const struct read_limits long_reads_limits = READ_LIMITS(AT_ONCE_BYTES);
+const struct read_limits long_reads_tight_limits = READ_LIMITS(STEP_BYTES);
 
-/* A read waits with what it has read at once. During an overflow, only so many get the normal
- * limits. */
-#define NORMAL_READS_MAX 16
-static const struct read_limits tight_limits = READ_LIMITS(STEP_BYTES);
-
-const struct read_limits *long_reads_overflow_limits(const struct connection *connection) {
-    const bool is_crowded =
-        atomic_load(&connection->home->node->counters.long_reads) >= NORMAL_READS_MAX;
-    return is_crowded && overflow_applies_to(connection) ? &tight_limits : &long_reads_limits;
-}
+/* The context of a read's waker. It lasts until the stores have let go of the read. */
+struct read_share {
+    struct work_share share;
+    struct worker *home;
+};
 
 struct waiting_read {
     struct blocked blocked;
     struct connection *connection;
     struct long_read *read;
-    struct post post;    /* counts `run` in the store of the first key */
-    struct slot_run run; /* its command is NULL until the read has been answered */
+    atomic_uint *pattern_count; /* of KEYS, in node_counters.keys_patterns; otherwise NULL */
+    struct post post;           /* counts `run` in the store of the first key */
+    struct slot_run run;        /* its command is NULL until the read has been answered */
 };
 
-/* Whether the reply is complete. Meanwhile, it may be declared as memory in transit. */
-static bool is_there(const struct connection *connection, const struct blocked *blocked) {
-    const struct waiting_read *waiting = (const struct waiting_read *)blocked;
-    if (transit_covers_replies(connection)) {
-        transit_declare_any(waiting->connection, long_reads_limits.at_once.bytes);
-    }
-    return long_read_is_done(waiting->read);
+static bool is_there(const struct connection *, const struct blocked *blocked) {
+    return long_read_is_done(((const struct waiting_read *)blocked)->read);
 }
 
 /* Appends the reply. The unread replies of a pipeline add up, so their memory is checked too. */
@@ -61,6 +52,7 @@ static void answer(struct connection *connection, const struct blocked *blocked)
     const bool fits = headroom_fits(connection_pieces_memory(connection) + reply_own_bytes(reply));
     const size_t bytes_before = reply_bytes(reply);
     long_read_answer(waiting->read, reply);
+    work_budget_add_reply(connection, long_read_bytes(waiting->read));
     if (!fits) {
         reply_cut(reply);
     }
@@ -87,8 +79,8 @@ static void release(struct blocked *blocked) {
     uint32_t key;
     waiting->connection->long_read = NULL;
     long_read_release(waiting->read);
-    atomic_fetch_sub(&waiting->connection->home->node->counters.long_reads, 1);
-    if (command_is_keys(blocked->command.command)) {
+    if (waiting->pattern_count != NULL) {
+        atomic_fetch_sub(waiting->pattern_count, 1);
         const unsigned count = atomic_fetch_sub(&waiting->connection->home->keys_reads, 1);
         ASSERT(count > 0);
         parking_wake(node, HOLD_KEYS_READ);
@@ -106,9 +98,24 @@ static void release(struct blocked *blocked) {
 static const struct blocking_kind kind = {
     .is_job = true, .is_there = is_there, .answer = answer, .release = release};
 
-static void wake(void *loop) {
-    loop_wake(loop);
+/* ---- the waker's functions ---- */
+
+static void wake(void *context) {
+    loop_wake(((const struct read_share *)context)->home->loop);
 }
+
+static bool admit(void *context, size_t bytes) {
+    struct read_share *own = context;
+    return work_budget_admit(own->home->node, &own->share, bytes);
+}
+
+static void free_share(void *context) {
+    struct read_share *own = context;
+    work_budget_leave(own->home->node, &own->share);
+    memory_free(own);
+}
+
+/* ---- reads ---- */
 
 void long_reads_begin(struct worker *worker, struct connection *connection,
                       const struct queued_command *command, struct reply_mark mark) {
@@ -122,12 +129,16 @@ void long_reads_begin(struct worker *worker, struct connection *connection,
     }
     if (command_is_keys(command->command)) {
         atomic_fetch_add(&connection->home->keys_reads, 1);
+        waiting->pattern_count = node_keys_pattern(worker->node, command->args[1]);
+        atomic_fetch_add(waiting->pattern_count, 1);
     }
-    atomic_fetch_add(&worker->node->counters.long_reads, 1);
-    long_read_detach(waiting->read, &connection->reply, mark,
-                     (struct read_waker){.wake = wake,
-                                         .context = connection->home->loop,
-                                         .wants_progress = transit_covers_replies(connection)});
+    struct read_share *own = memory_alloc(sizeof(*own));
+    own->home = connection->home;
+    work_share_init(&own->share, connection, WORK_TURN_RUN, true);
+    work_budget_resize(worker->node, &own->share, long_read_bytes(waiting->read));
+    long_read_detach(
+        waiting->read, &connection->reply, mark,
+        (struct read_waker){.wake = wake, .admit = admit, .release = free_share, .context = own});
     blocking_begin(connection, &waiting->blocked);
     long_reads_schedule(worker);
 }
@@ -143,29 +154,17 @@ void long_reads_schedule(const struct worker *worker) {
 
 void long_reads_step(struct worker *worker) {
     struct store *store = worker_store(worker);
-    if (store->reads_are_paused || large_replies_pause_reads(worker)) {
-        return;
-    }
     const int64_t end_us = clock_monotonic_us() + TICK_US;
     struct crash_context context;
     crash_context_enter(&context, crash_details_long_reads, worker->node);
+    bool has_stepped;
     do {
-        if (worker->overflow.is_on) {
-            open_reads_step_oldest(store);
-        } else {
-            open_reads_step(store);
-        }
-    } while (open_reads_exist(store) && clock_monotonic_us() < end_us);
+        has_stepped = open_reads_step(store);
+    } while (has_stepped && open_reads_exist(store) && clock_monotonic_us() < end_us);
     crash_context_leave(&context);
-    if (open_reads_exist(store)) {
+    if (!has_stepped) {
+        deadlines_add(worker, deadline_us_in(PARKING_CHECK_MS));
+    } else if (open_reads_exist(store)) {
         atomic_store(&worker->has_chores, true);
     }
-}
-
-void long_reads_pause(const struct worker *worker, bool is_paused) {
-    ASSERT(node_is_stopped(worker->node));
-    for (uint32_t i = 0; i < worker->node->worker_count; i++) {
-        worker_store(worker->node->workers[i])->reads_are_paused = is_paused;
-    }
-    long_reads_schedule(worker);
 }

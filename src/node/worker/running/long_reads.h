@@ -7,8 +7,8 @@
  *  3. Each worker advances the reads in its own store in turn, for a fixed time in each tick.
  *  4. Statistics and SLOWLOG count the command at its end, with the time of all its steps.
  *  5. Only a few KEYS commands of each worker's connections are open at once. Others wait to begin.
- *  6. During an overflow (connection/overflow.h), each store advances only its oldest read, and all
- *     reads may pause (connection/large_replies.h).
+ *  6. The reply is under the work budget (connection/work_budget.h). A read that waits for the
+ *     budget lets the others pass.
  */
 #ifndef TARN_WORKER_LONG_READS_H
 #define TARN_WORKER_LONG_READS_H
@@ -17,8 +17,8 @@
 #include "node/worker/state/worker.h"
 
 extern const struct read_limits long_reads_limits;
-/* Returns the limits for the connection's read during an overflow. */
-const struct read_limits *long_reads_overflow_limits(const struct connection *connection);
+/* The limits while work_budget_is_tight(). */
+extern const struct read_limits long_reads_tight_limits;
 
 /* Blocks the connection until connection.long_read is done. The command's reply began at the mark,
  * and is taken out of the output. The worker still has the command's stores. */
@@ -29,7 +29,5 @@ void long_reads_begin(struct worker *worker, struct connection *connection,
 void long_reads_schedule(const struct worker *worker);
 /* Advances the reads in the worker's own store, which is locked and has at least one. */
 void long_reads_step(struct worker *worker);
-/* Stops or resumes these steps in all stores, for tests. Under a stop. */
-void long_reads_pause(const struct worker *worker, bool is_paused);
 
 #endif

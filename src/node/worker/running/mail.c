@@ -5,6 +5,7 @@
 #include "node/worker/connection/gate.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/running/blocking.h"
+#include "node/worker/running/long_commands.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/state/worker.h"
@@ -12,6 +13,9 @@
 /* It is home: its next request runs, unless the last one is blocked. */
 static void arrive(struct worker *worker, struct connection *connection) {
     connection_arrived(connection);
+    if (connection->requests != NULL && UNLIKELY(connection->requests->long_command != NULL)) {
+        long_commands_watch_client(connection);
+    }
     if (UNLIKELY(connection->blocked != NULL)) {
         blocking_arrive(connection);
     } else {

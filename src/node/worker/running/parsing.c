@@ -3,9 +3,8 @@
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/connection_input.h"
 #include "node/worker/connection/link_candidate.h"
+#include "node/worker/running/long_commands.h"
 #include "node/worker/running/look_ahead.h"
-#include "node/worker/slots/long_copy.h"
-#include "node/worker/slots/long_restore.h"
 #include "node/worker/state/worker.h"
 
 #include <string.h>
@@ -33,14 +32,9 @@ static void request_list_clear(struct request_list *list) {
     if (UNLIKELY(list->fetch != NULL)) {
         fetching_drop(list);
     }
-    if (UNLIKELY(list->restore != NULL)) {
-        long_restore_drop(list->restore);
-        list->restore = NULL;
+    if (UNLIKELY(list->long_command != NULL)) {
+        long_commands_drop(long_commands_take(list));
     }
-    if (UNLIKELY(list->copy != NULL)) {
-        long_copy_drop(long_copy_take(list));
-    }
-    long_search_drop(&list->search);
     if (list->count > 0 && list->items[list->count - 1].has_blocks) {
         for (uint32_t i = 0; i < list->items[list->count - 1].args_count; i++) {
             block_release(list->blocks[i]);
@@ -76,9 +70,7 @@ struct request_list *worker_borrow_list(struct worker *worker) {
     list->spans_capacity = 0;
     list->spans = NULL;
     list->blocks = NULL;
-    list->restore = NULL;
-    list->copy = NULL;
-    list->search = NULL;
+    list->long_command = NULL;
     list->fetch = NULL;
     use_own_items(list);
     return list;
@@ -321,7 +313,7 @@ static bool may_extend(const struct connection *connection) {
     return (connection->flags & (ended | CONNECTION_AUTHENTICATED)) == CONNECTION_AUTHENTICATED &&
            !connection->closes && connection->candidate == NULL &&
            connection->input.large == NULL && connection->input.parser.unquoted.length == 0 &&
-           list->restore == NULL && !list->items[list->count - 1].has_blocks;
+           !list->items[list->count - 1].has_blocks;
 }
 
 /* Appends up to REQUESTS_MAX requests from the input that has been read, and accounts for them. */

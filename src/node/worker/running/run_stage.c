@@ -12,11 +12,10 @@
 #include "node/worker/running/delays.h"
 #include "node/worker/running/dispatch.h"
 #include "node/worker/running/holds.h"
+#include "node/worker/running/long_commands.h"
 #include "node/worker/running/look_ahead.h"
 #include "node/worker/running/mail.h"
 #include "node/worker/running/parsing.h"
-#include "node/worker/running/searching.h"
-#include "node/worker/slots/long_copy.h"
 #include "node/worker/state/cluster.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/state/queues.h"
@@ -102,11 +101,20 @@ static void find_route(struct worker *worker, struct connection *connection,
 static void hold(struct worker *worker, struct connection *connection) {
     const enum hold cause = worker->hold_cause;
     waits_hold(worker, connection, holds_wait_cause(cause));
-    if (connection->home != worker && delay_is_for_shard(connection)) {
+    const bool is_long = connection->requests->long_command != NULL;
+    if (is_long && delay_is_for_shard(connection)) {
+        long_commands_yield(connection);
+    }
+    if (cause == HOLD_LONG_COMMAND) {
+        delay_forget(connection);
+    }
+    if (connection->home != worker &&
+        (delay_is_for_shard(connection) ||
+         (is_long && cause != HOLD_STORE && long_commands_need_home(connection)))) {
         mail_send(worker, connection, connection->home->index);
         return;
     }
-    if (connection->home == worker && !delay_continues(connection)) {
+    if (connection->home == worker && cause != HOLD_LONG_COMMAND && !delay_continues(connection)) {
         connection_move(connection, CONNECTION_RUNNABLE, &worker->queues.runnable);
         return;
     }
@@ -153,20 +161,17 @@ static inline bool is_routed_remotely(const struct worker *worker,
            search_reach_forwards(worker->node->cluster, connection, request);
 }
 
-/* Asks forwarding where the request runs. A long copy or search is dropped unless the request
- * stays here. It is taken out of the request list beforehand, because the list may belong to
+/* Asks forwarding where the request runs. A long command is dropped unless the request stays
+ * here. It is taken out of the request list beforehand, because the list may belong to
  * another thread afterward. */
 static enum remote_outcome route_remotely(struct worker *worker, struct connection *connection,
                                           struct request *request) {
-    struct long_copy *copy = long_copy_take(connection->requests);
-    struct long_search *search = searching_take(connection->requests);
+    struct long_command *command = long_commands_take(connection->requests);
     const enum remote_outcome outcome = worker->node->remote->route(worker, connection, request);
     if (outcome == REMOTE_RUNS_HERE) {
-        long_copy_return(connection->requests, copy);
-        searching_return(connection->requests, search);
-    } else {
-        long_copy_drop(copy);
-        long_search_drop(&search);
+        connection->requests->long_command = command;
+    } else if (UNLIKELY(command != NULL)) {
+        long_commands_drop(command);
     }
     ASSERT_IN_TESTS((outcome == REMOTE_TAKEN) ==
                     (connection_state(connection) != CONNECTION_RUNNING));
@@ -219,6 +224,9 @@ static void set_aside(struct worker *worker, struct connection *connection,
         break;
     case DISPATCH_SUSPEND:
         waits_hold(worker, connection, WAIT_FOR_PAUSE);
+        if (connection->requests->long_command != NULL) {
+            long_commands_yield(connection);
+        }
         if (connection->home != worker) {
             mail_send(worker, connection, connection->home->index);
         } else {
@@ -326,8 +334,7 @@ static enum dispatch_outcome dispatch_stopped(struct worker *worker,
             ? worker->node->remote->route_stopped(worker, connection, request)
             : REMOTE_RUNS_HERE;
     if (routed != REMOTE_RUNS_HERE) {
-        long_copy_drop(long_copy_take(connection->requests));
-        long_search_drop(&connection->requests->search);
+        long_commands_drop(long_commands_take(connection->requests));
         return routed == REMOTE_DONE ? DISPATCH_DONE : DISPATCH_HOLD;
     }
     struct route route = {0};

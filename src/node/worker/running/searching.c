@@ -1,16 +1,44 @@
 #include "node/worker/running/searching.h"
 
 #include "base/headroom.h"
+#include "base/io/clock.h"
+#include "core/access/permit.h"
+#include "core/search/run/search_host.h"
 #include "core/search/syntax/syntax_error.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/fetching.h"
+#include "node/worker/connection/gate.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/state/deadlines.h"
 #include "node/worker/state/shortage.h"
 #include "node/worker/store/locks.h"
+#include "node/worker/store/notes.h"
 
 /* The delay of a search whose index waits for the disk or for memory. */
 #define INDEX_RETRY_MS 1
+
+/* The state of one run. */
+struct searching {
+    struct search_host host;
+    struct worker *worker;
+    struct connection *connection;
+    struct command_attempt attempt; /* for a restricted user */
+    struct cold_batch *batch;       /* the values that the next run needs, or NULL */
+    int64_t began_us;               /* monotonic */
+};
+
+/* The state between runs. */
+struct long_search {
+    /* These are fields of the host. */
+    void *state;
+    void (*release)(void *state);
+    uint64_t timeout_ms;
+
+    /* The time that counts toward TIMEOUT. */
+    int64_t timed_us; /* before the last run */
+    int64_t since_us; /* monotonic: the start of that run; 0: the run has waited for an index */
+};
 
 /* ---- the host's functions ---- */
 
@@ -74,75 +102,131 @@ void searching_limit_filling(struct worker *worker) {
     }
 }
 
-void searching_refuse(const struct searching *searching, struct span index_name) {
-    reply_error_format(&searching->connection->reply,
-                       "OOM The search index '%.*s' is incomplete, because it does not fit in "
-                       "memory. " SEARCH_MEMORY_REMEDIES,
-                       SYNTAX_SHOWN(index_name));
-}
-
 /* ---- runs ---- */
 
-void searching_begin(struct searching *searching, struct worker *worker,
-                     struct connection *connection, const struct queued_command *command,
-                     bool may_pause) {
+/* Prepares a host without limits on its work. */
+static void begin_run(struct searching *searching, const struct long_call *run) {
     *searching = (struct searching){
-        .host = search_host_unlimited(), .worker = worker, .connection = connection};
+        .host = search_host_unlimited(), .worker = run->worker, .connection = run->connection};
+    searching->host.clock_us = clock_monotonic_us;
+    if ((run->connection->flags & CONNECTION_RESTRICTED) != 0) {
+        searching->attempt = permission_attempt(run->connection, run->request);
+        searching->host.may_read_key = may_read_key;
+        searching->host.may_use_prefix = may_use_prefix;
+    }
+}
+
+/* Runs the command once. Returns whether it has ended, and has then freed the host's state. */
+static bool run_hosted(struct searching *searching, const struct long_call *run) {
     struct search_host *host = &searching->host;
-    if ((connection->flags & CONNECTION_RESTRICTED) != 0) {
-        searching->attempt = permission_attempt(connection, command);
-        host->may_read_key = may_read_key;
-        host->may_use_prefix = may_use_prefix;
+    struct executor *executor = &run->worker->executor;
+    searching_limit_filling(run->worker);
+    executor->environment.search_host = host;
+    executor_run(executor, run->call);
+    executor->environment.search_host = nullptr;
+    run->connection->flags |= CONNECTION_FOLLOWS;
+    if (host->lacks_memory) {
+        reply_error_format(run->call->reply,
+                           "OOM The search index '%.*s' is incomplete, because it does not fit in "
+                           "memory. " SEARCH_MEMORY_REMEDIES,
+                           SYNTAX_SHOWN(run->call->args[1]));
+    } else if (host->is_unfinished) {
+        return false;
     }
-    if (may_pause) {
-        const struct long_search *earlier = connection->requests->search;
-        host->may_pause = true;
-        host->work_left = SEARCHING_STEP_WORK;
-        host->fetch_value = fetch_value;
-        host->state = earlier == NULL ? NULL : earlier->state;
-        host->release = earlier == NULL ? NULL : earlier->release;
-    }
-    searching_limit_filling(worker);
-    worker->executor.environment.search_host = host;
-}
-
-bool searching_pause(struct searching *searching, int64_t duration_us) {
-    const struct search_host *host = &searching->host;
-    struct worker *worker = searching->worker;
-    struct request_list *list = searching->connection->requests;
-    worker->executor.environment.search_host = NULL;
-    if (list->search == NULL) {
-        list->search = memory_alloc_zeroed(sizeof(*list->search));
-    }
-    *list->search = (struct long_search){
-        .state = host->state,
-        .release = host->release,
-        .next_stores = host->next_stores,
-        .state_bytes = host->state_bytes,
-        .ran_us = list->search->ran_us + duration_us,
-    };
-    list->items[list->next].tries = 0; /* The request has made progress, so it needs no stop. */
-    if (searching->batch != NULL) {
-        fetching_read(worker, searching->connection, searching->batch);
-    } else if (host->awaits_index) {
-        deadlines_add(worker, deadline_us_in(INDEX_RETRY_MS));
-    }
-    return searching->batch != NULL;
-}
-
-int64_t searching_end(struct searching *searching) {
-    const struct search_host *host = &searching->host;
-    searching->worker->executor.environment.search_host = NULL;
     cold_batch_free(searching->batch);
-    if (host->state != NULL) {
+    if (host->state != nullptr) {
         host->release(host->state);
     }
-    struct request_list *list = searching->connection->requests;
-    if (!host->may_pause || list->search == NULL) {
-        return 0;
-    }
-    const int64_t ran_us = list->search->ran_us;
-    list->search->state = NULL;
-    long_search_drop(&list->search);
-    return ran_us;
+    return true;
 }
+
+void searching_run_at_once(const struct long_call *run) {
+    struct searching searching;
+    begin_run(&searching, run);
+    const bool has_ended = run_hosted(&searching, run);
+    ASSERT(has_ended);
+}
+
+/* Returns the time that counts toward TIMEOUT. */
+static int64_t timed_us_at(const struct long_search *search, int64_t now_us) {
+    return search->timed_us + (search->since_us == 0 ? 0 : now_us - search->since_us);
+}
+
+/* Keeps the state after an unfinished run, and arranges the next one. */
+static enum long_step pause_search(const struct searching *searching, const struct long_call *run) {
+    const struct search_host *host = &searching->host;
+    struct long_command *command = run->command;
+    struct long_search *search =
+        command->state != nullptr ? command->state : memory_alloc_zeroed(sizeof(*search));
+    *search = (struct long_search){
+        .state = host->state,
+        .release = host->release,
+        .timeout_ms = host->timeout_ms,
+        .timed_us = timed_us_at(search, searching->began_us),
+        .since_us = host->is_settling ? 0 : searching->began_us,
+    };
+    command->state = search;
+    command->size_bytes = host->state_bytes;
+    command->next_stores = host->next_stores;
+    command->is_cancelable = (run->call->command->flags & COMMAND_WRITE) == 0;
+    if (notes_may_be_due(run->worker)) { /* FT.DROPINDEX DD is noted with its first step. */
+        notes_end_command(run->worker, run->connection, run->request, 0);
+    }
+    if (searching->batch != nullptr) {
+        fetching_read(run->worker, run->connection, searching->batch);
+        return LONG_AWAITS_VALUES;
+    }
+    if (host->awaits_index) {
+        deadlines_add(run->worker, deadline_us_in(INDEX_RETRY_MS));
+        return LONG_AWAITS_INDEX;
+    }
+    return LONG_PAUSED;
+}
+
+static enum long_step run_search(const struct long_call *run) {
+    const struct long_search *earlier = run->command->state;
+    const size_t size_bytes = run->command->size_bytes;
+    struct searching searching;
+    struct search_host *host = &searching.host;
+    begin_run(&searching, run);
+    searching.began_us = clock_monotonic_us();
+    host->may_pause = true;
+    host->work_left = SEARCHING_STEP_WORK;
+    host->state_bytes_max =
+        size_bytes < WORK_BUDGET_FREE_BYTES && work_budget_is_tight(run->worker->node)
+            ? WORK_BUDGET_FREE_BYTES
+            : size_bytes + SEARCHING_STEP_BYTES;
+    host->fetch_value = fetch_value;
+    if (earlier != nullptr) {
+        host->state = earlier->state;
+        host->release = earlier->release;
+    }
+    const bool has_begun = host->state != nullptr;
+    const bool has_ended = run_hosted(&searching, run);
+    if (has_begun && run->call->changes > 0 && gate_is_write(run->call)) {
+        notes_add_step(run->worker, run->connection, run->request, run->call->changes);
+    }
+    if (!has_ended) {
+        return pause_search(&searching, run);
+    }
+    memory_free(run->command->state);
+    return LONG_DONE;
+}
+
+static void drop(void *state) {
+    struct long_search *search = state;
+    if (search->state != nullptr) {
+        search->release(search->state);
+    }
+    memory_free(search);
+}
+
+static const char *find_timeout(struct long_command *command) {
+    const struct long_search *search = command->state;
+    return search_has_timed_out(search->timeout_ms, timed_us_at(search, clock_monotonic_us()))
+               ? SEARCH_TIMEOUT_ERROR
+               : nullptr;
+}
+
+const struct long_kind searching_kind = {
+    .run = run_search, .drop = drop, .find_error = find_timeout, .has_large_reply = true};

@@ -1,4 +1,5 @@
 #include "node/worker/session/transactions.h"
+#include "node/worker/connection/work_budget.h"
 
 #include "base/memory.h"
 #include "core/forwarding/info_saves.h"
@@ -227,8 +228,13 @@ static void exec_command(struct session *session) {
     } else if (transaction_has_lost(session->worker, connection)) {
         reply_null_array(session->reply);
     } else {
-        connection->exec_commands = transaction->commands_count;
+        connection->work.exec_commands = transaction->commands_count;
+        const size_t bytes_before = reply_own_bytes(session->reply);
         run_checked(session, transaction);
+        if (UNLIKELY(reply_own_bytes(session->reply) >= bytes_before + WORK_BUDGET_FREE_BYTES) &&
+            transaction_has_rule(connection, RULE_READS_LONG | RULE_SEARCHES)) {
+            work_budget_add_reply(connection, reply_own_bytes(session->reply) - bytes_before);
+        }
     }
     transaction_drop(session->worker, connection);
 }

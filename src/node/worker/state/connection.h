@@ -27,7 +27,7 @@
 #include "core/commands/long_read/long_read.h"
 #include "core/execute/transaction.h"
 #include "node/worker/state/connection_parts.h"
-#include "node/worker/state/long_search.h"
+#include "node/worker/state/long_command.h"
 #include "node/worker/state/remote.h"
 #include "node/worker/state/schedule.h"
 #include "node/worker/state/worker_options.h"
@@ -62,9 +62,7 @@ struct user;
 struct worker;
 struct subscriptions;
 struct blocked;
-struct long_copy;
 struct long_read;
-struct long_restore;
 struct quorum_gate;
 struct tracker;
 struct forwarder;
@@ -109,12 +107,10 @@ struct request_list {
     uint32_t spans_count;
     uint32_t spans_capacity;
     struct span *spans;
-    struct block **blocks;        /* parallel to the last request's args, if it has_blocks */
-    struct long_restore *restore; /* the last request is a RESTORE that has begun; or NULL */
-    struct long_copy *copy;       /* the next request has begun to copy a value; or NULL */
-    struct long_search *search;   /* the next request has begun to search; or NULL */
-    struct fetch *fetch;          /* cold values for these requests, or NULL: cold/fetching.h */
-    struct request *items;        /* `own_items`, unless the list has been extended */
+    struct block **blocks;             /* parallel to the last request's args, if it has_blocks */
+    struct long_command *long_command; /* the next request has begun to run; or NULL */
+    struct fetch *fetch;   /* cold values for these requests, or NULL: cold/fetching.h */
+    struct request *items; /* `own_items`, unless the list has been extended */
     /* For connection_extend_requests(). */
     uint32_t capacity;       /* of `items` */
     size_t extension_bytes;  /* the added requests, on the wire and in parsed form */
@@ -226,6 +222,7 @@ struct connection {
     struct tracker *tracker; /* NULL until it takes part in tracking; see trackers.h */
     struct client_standby standby;
     struct client_pacing pacing;
+    struct client_work work;
 
     /* What stays at home. */
     alignas(CACHE_LINE_BYTES) struct list link; /* among its home's connections */
@@ -264,7 +261,6 @@ struct connection {
     bool poses_as_replica;      /* of FACE_STANDALONE: the client of a sentinel-replica-port */
     bool has_sentinel_password; /* it has given sentinel-requirepass: sentinel_face.h */
     int64_t last_active_ms;     /* worker.steady_ms */
-    uint32_t exec_commands;     /* of its last transaction: large_replies.h */
     struct client_survey survey;
     struct remote_client remote;
     struct delay delay; /* how long the next request has waited, and its timeout: delays.h */
@@ -283,6 +279,12 @@ static inline void connection_count_command(struct connection *connection,
 /* Returns the memory of the connection's unfinished reply. */
 static inline size_t long_reads_bytes(const struct connection *connection) {
     return connection->long_read == NULL ? 0 : long_read_bytes(connection->long_read);
+}
+
+/* Whether the next request is a long command that has run before, and has kept its work. */
+static inline bool long_command_has_begun(const struct connection *connection) {
+    const struct long_command *command = connection->requests->long_command;
+    return command != NULL && command->state != NULL;
 }
 
 /* Bytes that are to be sent. */

@@ -34,6 +34,12 @@ struct client_pacing {
     int64_t quorum_due_us; /* the deadline of rule 4; 0: replicas have not delayed the request */
 };
 
+/* The connection's large replies. Owner: work_budget, transactions. */
+struct client_work {
+    size_t unsent_bytes;    /* of the output, in work_budget.unsent_bytes */
+    uint32_t exec_commands; /* of the last transaction: large_replies.h */
+};
+
 /* The delay of a connection's next request. Valid if that request has `is_delayed`. Owner:
  * delays. */
 struct delay {

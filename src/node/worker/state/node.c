@@ -114,3 +114,7 @@ uint64_t node_hidden_bytes(const struct node *node) {
     }
     return bytes;
 }
+
+atomic_uint *node_keys_pattern(struct node *node, struct span pattern) {
+    return &node->counters.keys_patterns[crc64_add(CRC64_EMPTY, pattern) % NODE_KEYS_PATTERNS];
+}

@@ -29,6 +29,7 @@
 #include "node/worker/state/lock_state.h"
 #include "node/worker/state/remote.h"
 #include "node/worker/state/stop.h"
+#include "node/worker/state/work_shares.h"
 #include "node/worker/state/worker_options.h"
 #include "node/worker/state/write_token.h"
 
@@ -206,6 +207,8 @@ struct slow_log {
     } lists[SLOW_KINDS];
 };
 
+constexpr size_t NODE_KEYS_PATTERNS = 64;
+
 /* The state of connection/large_replies.h. */
 struct large_replies {
     atomic_uint_least64_t awaited_id;    /* of the connection whose reply is awaited, or 0 */
@@ -270,12 +273,12 @@ struct node_counters {
     atomic_uint_least64_t compression_ceiling; /* cold/compressing.h */
     atomic_uint_least64_t cutting_bytes;       /* of images, until they are stored or sent */
     atomic_uint_least64_t cutting_freed_bytes; /* of those, freed since startup */
-    /* Requests that copy a value in steps, and their memory that maxmemory ignores: long_copy.h. */
-    atomic_uint long_copies;
+    /* The unfinished values of long copies and long restores, which maxmemory ignores. */
     atomic_uint_least64_t copy_payload_bytes; /* outside the heaps */
     atomic_uint_least64_t copy_clone_bytes;   /* in the heaps */
     struct large_replies large_replies;
-    atomic_uint long_reads;             /* connections that wait for one: long_reads.h */
+    /* The unfinished KEYS commands, by the hash of their pattern: long_reads.h. */
+    atomic_uint keys_patterns[NODE_KEYS_PATTERNS];
     atomic_int_least64_t last_stall_ms; /* steady_ms when a stalled client was disconnected */
     /* An upper bound on the bytes that forwarded requests and replies occupy: transit.h. */
     atomic_uint_least64_t transit_bound;
@@ -388,6 +391,7 @@ struct node {
     struct info_history *info_history; /* node/forwarding/info_history.h */
     struct stop stop;
     struct write_token write_token;
+    struct work_budget work_budget;
     struct quorum quorum; /* what the replicas hold of the log; wakes those whose replies wait */
     atomic_bool log_is_awaited; /* progress_tell_reader() is to call log_grew */
     struct mutex memory_mutex;  /* taken by the worker that measures; guards the next field */
@@ -532,6 +536,9 @@ static inline bool node_is_over_memory(const struct node *node) {
 #define NODE_MEMORY_KEPT_US 2000
 /* The memory is measured earlier once the workers have freed this many bytes. */
 #define NODE_MEMORY_FREED_BYTES ((int64_t)32 * 1024)
+
+/* Returns the pattern's counter in node_counters.keys_patterns. */
+atomic_uint *node_keys_pattern(struct node *node, struct span pattern);
 
 /* Bytes of the log that are in memory because they are not on disk yet, or will be used again. */
 uint64_t node_log_memory(const struct node *node);

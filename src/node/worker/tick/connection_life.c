@@ -10,6 +10,7 @@
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/connection/waits.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/request/blocked.h"
@@ -94,6 +95,9 @@ void connection_free(struct connection *connection) {
     reply_free(&connection->reply);
     reply_free(&connection->deferred);
     transit_forget(connection);
+    if (connection->work.unsent_bytes != 0) {
+        work_budget_note_write(connection, 0, 0);
+    }
     memory_free(connection->origin.peer);
     memory_free(connection->origin.own);
     memory_free(connection->client.name);

@@ -14,6 +14,7 @@
 #include "node/worker/connection/connection_control.h"
 #include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/overflow.h"
+#include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/shared_pushes.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/hot/hot_keys.h"
@@ -32,6 +33,7 @@
 #include "node/worker/slots/pacer.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/slots/slot_notices.h"
+#include "node/worker/state/connection_state.h"
 #include "node/worker/state/worker.h"
 #include "node/worker/store/notes.h"
 #include "node/worker/tick/connection_life.h"
@@ -80,6 +82,18 @@ static void trim(struct connection *connection) {
     }
 }
 
+/* Whether the server waits for the client to send or to read. A client whose request is running,
+ * waits to run, or has a reply at a gate is not idle. */
+static bool awaits_client(const struct connection *connection) {
+    if (connection_is_kept(connection) || connection->long_read != NULL ||
+        (connection->requests != NULL && connection->requests->long_command != NULL)) {
+        return false;
+    }
+    return !connection->watch.is_writable ||
+           (connection_state(connection) == CONNECTION_IDLE && !connection->is_gated &&
+            connection_output_bytes(connection) == 0 && quorum_gate_is_empty(connection));
+}
+
 /* Closes the connection if its client has left, is idle for too long, or is over its output
  * limit. */
 static void sweep_one(struct worker *worker, struct connection *connection) {
@@ -101,8 +115,7 @@ static void sweep_one(struct worker *worker, struct connection *connection) {
     connection_check_output_limit(connection);
     if (timeout_ms != 0 && worker->steady_ms - connection->last_active_ms > timeout_ms &&
         connection_class(connection) == CLIENT_CLASS_NORMAL && connection->face != FACE_TUNNEL &&
-        (connection->flags & CONNECTION_MONITOR) == 0 && !connection_is_kept(connection) &&
-        connection->long_read == NULL) {
+        (connection->flags & CONNECTION_MONITOR) == 0 && awaits_client(connection)) {
         log_verbose("Closing idle client");
         connection_close(connection);
         return;

@@ -1,6 +1,7 @@
 /* RENAME, COPY and MOVE of a large value take many ticks, and other clients are served between
  * them. The result is always that of the same command in a transaction, which runs at once. */
 #include "core/commands/families.h"
+#include "core/commands/keyspace/copying.h"
 
 #define WORKERS_OWN_COMMANDS                                                                       \
     generic_commands, expire_commands, set_commands, hash_commands, hash_expiry_commands,          \
@@ -174,7 +175,7 @@ static size_t settled_bytes(const struct scene *scene) {
     size_t bytes = 0;
     workers_settle(scene->workers);
     ck_assert(!key_holds_any(node));
-    ck_assert_uint_eq(atomic_load(&node->counters.long_copies), 0);
+    ck_assert_uint_eq(work_budget_bound(node), 0);
     ck_assert_uint_eq(atomic_load(&node->counters.copy_payload_bytes), 0);
     ck_assert_uint_eq(atomic_load(&node->counters.copy_clone_bytes), 0);
     for (uint32_t i = 0; i < node->worker_count; i++) {
@@ -493,30 +494,9 @@ START_TEST(a_measurement_during_a_run_does_not_count_the_new_slabs) {
     ck_assert_uint_lt(atomic_load(&node->counters.memory_counted_bytes),
                       counted_bytes + grown_bytes / 2);
     begin(&scene, "COPY " SOURCE " " TARGET " REPLACE\r\n");
-    ck_assert_uint_eq(transit_bound(node), 0);
+    ck_assert_uint_eq(transit_bound(node), work_budget_bound(node));
     await(&scene, &scene.sender, ":1\r\n");
     ck_assert_uint_eq(transit_bound(node), 0);
-    scene_free(&scene);
-}
-END_TEST
-
-START_TEST(a_run_that_cannot_hold_its_keys_withdraws_its_transit_bound_once) {
-    struct scene scene = scene_new(2, &models[0]);
-    struct worker *worker = workers_at(scene.workers, 0);
-    scene.workers->store_options.maxmemory = INT32_MAX;
-    struct key_hold other = {.key = span_of_string(TARGET), .owner = &scene};
-    ck_assert(key_holds_add(worker->node, &other));
-    struct request request = {};
-    struct request_list list = {.items = &request};
-    struct copying first;
-    struct copying *copying = long_copy_resume(worker, &list, &first);
-    ck_assert_uint_gt(transit_bound(worker->node), 0);
-    copying->keys[0] = span_of_string(SOURCE);
-    copying->keys[1] = other.key;
-    long_copy_pause(worker, &list, copying, 0);
-    ck_assert_ptr_null(list.copy);
-    ck_assert_uint_eq(transit_bound(worker->node), 0);
-    key_holds_remove(worker->node, &other);
     scene_free(&scene);
 }
 END_TEST
@@ -564,7 +544,6 @@ int main(void) {
     tcase_add_test(cases, a_refusal_in_the_middle_releases_the_keys);
     tcase_add_test(cases, its_clone_does_not_count_toward_maxmemory_before_the_last_run);
     tcase_add_test(cases, a_measurement_during_a_run_does_not_count_the_new_slabs);
-    tcase_add_test(cases, a_run_that_cannot_hold_its_keys_withdraws_its_transit_bound_once);
     tcase_add_loop_test(cases, a_connection_that_is_closed_in_the_middle_leaves_nothing, 0, types);
     tcase_add_test(cases, a_client_that_only_ends_its_side_gets_its_copy);
     suite_add_tcase(suite, cases);

@@ -121,6 +121,16 @@ static void hold_key(bool holds) {
     }
 }
 
+static void hold_key_for_command(bool holds) {
+    if (holds) {
+        key_hold =
+            (struct key_hold){.key = SPAN_LITERAL("b"), .owner = &key_hold, .is_command = true};
+        ck_assert(key_holds_add(node, &key_hold));
+    } else {
+        key_holds_remove(node, &key_hold);
+    }
+}
+
 static void hold_slot(bool holds) {
     struct slot_set slots = {.bits = {0}};
     slot_set_add(&slots, SLOT_B);
@@ -196,6 +206,7 @@ static const struct {
     const char *reply;
 } causes[] = {
     {HOLD_KEY, hold_key, "SET b 1\r\n", OK},
+    {HOLD_LONG_COMMAND, hold_key_for_command, "SET b 1\r\n", OK},
     {HOLD_SLOT, hold_slot, "SET b 1\r\n", OK},
     {HOLD_PINS, lock_slot, "SET b 1\r\n", OK},
     {HOLD_LEASE, lose_lease, "SET b 1\r\n", OK},

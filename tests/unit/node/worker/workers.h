@@ -12,6 +12,7 @@
 #include "node/worker/connection/denial_log.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/slow_log.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
@@ -72,6 +73,7 @@ static inline void workers_begin(struct node *node, struct worker_options *optio
     features_init(&node->features);
     quorum_init(&node->quorum, progress_of_quorum, node);
     slow_log_init(&node->slow_log);
+    work_budget_init(&node->work_budget);
     for (uint32_t i = 0; i < count; i++) {
         node->workers[i] = worker_new(node, i);
         ck_assert_ptr_nonnull(node->workers[i]);

@@ -1,0 +1,65 @@
+/* Work budget: bounds the memory of long commands and long reads, for any number of clients. It
+ * covers their working memory and their unsent replies. Both are transit memory (transit.h), so
+ * they cause no eviction and no OOM error.
+ *
+ *  1. A command never waits for its first WORK_BUDGET_FREE_BYTES.
+ *  2. Beyond that, commands share WORK_BUDGET_BYTES. A command that does not fit waits for the
+ *     turn, which is the right to exceed the budget. The turn is given in the order of arrival.
+ *  3. A command gives the turn up while it awaits an index or another node. An entry node has a
+ *     second turn for replies that it collects. No shard needs that turn to answer, so two entry
+ *     nodes cannot block each other.
+ *  4. Unsent replies count as far as they do not fit below maxmemory. While they exceed the budget,
+ *     commands with large replies wait for the clients to read. overflow.h disconnects clients that
+ *     have stalled. If the readers still make too little progress, one more command proceeds.
+ *
+ * Thread: any worker. The functions for a connection run on the worker that has it.
+ */
+#ifndef TARN_WORKER_WORK_BUDGET_H
+#define TARN_WORKER_WORK_BUDGET_H
+
+#include "node/worker/state/worker.h"
+
+constexpr size_t WORK_BUDGET_BYTES = (size_t)32 * 1024 * 1024;
+constexpr size_t WORK_BUDGET_FREE_BYTES = (size_t)64 * 1024;
+
+void work_budget_init(struct work_budget *budget);
+
+/* Returns an upper bound on the memory that is under the budget, for transit.h. Any thread. */
+uint64_t work_budget_bound(const struct node *node);
+
+/* Stops or resumes all long commands and long reads after their first run, for tests. */
+void work_budget_pause(struct node *node, bool is_paused);
+
+/* ---- working memory ---- */
+
+/* Prepares an empty share for the connection's current command. */
+void work_share_init(struct work_share *share, const struct connection *connection,
+                     enum work_turn turn, bool has_large_reply);
+/* Sets the size of a share, and returns whether its command may take more memory. If not, the
+ * command must ask again after HOLD_WORK_BUDGET is woken, and at least every PARKING_CHECK_MS. */
+[[nodiscard]] bool work_budget_admit(struct node *node, struct work_share *share, size_t bytes);
+/* The same for a command that has discarded its memory. Only the turn lets it begin again. */
+[[nodiscard]] bool work_budget_admit_again(struct node *node, struct work_share *share);
+/* Sets the size of a share, without a decision. */
+void work_budget_resize(struct node *node, struct work_share *share, size_t bytes);
+/* Gives up the turn or the place in its queue. */
+void work_budget_yield(struct node *node, struct work_share *share);
+/* Ends a share. Its memory must have been freed, or passed to work_budget_add_reply(). */
+void work_budget_leave(struct node *node, struct work_share *share);
+
+/* Whether a command that begins now should stop at WORK_BUDGET_FREE_BYTES, and then ask. */
+static inline bool work_budget_is_tight(const struct node *node) {
+    return atomic_load_explicit(&node->work_budget.is_tight, memory_order_relaxed);
+}
+
+/* ---- unsent replies ---- */
+
+/* Counts the last `bytes` of the connection's output until they are sent. Ignores small replies. */
+void work_budget_add_reply(struct connection *connection, size_t bytes);
+/* Notes a write of `sent_bytes` to a connection with such replies. Its output now takes
+ * `left_bytes` of memory. */
+void work_budget_note_write(struct connection *connection, size_t sent_bytes, size_t left_bytes);
+/* Returns by how much the unsent replies exceed the budget. */
+uint64_t work_budget_unsent_excess(const struct node *node);
+
+#endif

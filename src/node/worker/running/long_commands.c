@@ -1,0 +1,154 @@
+#include "node/worker/running/long_commands.h"
+
+#include "base/compare.h"
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "node/worker/connection/transit.h"
+#include "node/worker/connection/work_budget.h"
+#include "node/worker/running/delays.h"
+#include "node/worker/running/searching.h"
+#include "node/worker/slots/long_copy.h"
+#include "node/worker/slots/long_restore.h"
+
+/* A run can allocate a slab of every size class, or the results of one step of a search.
+ * transit_add() multiplies this. */
+constexpr size_t RUN_TRANSIT_BYTES =
+    LARGER(HEAP_SLACK_BYTES_MAX / TRANSIT_COPIES_MAX, SEARCHING_STEP_BYTES);
+constexpr int64_t WATCH_PERIOD_US = (int64_t)DELAY_CHECK_MS * US_PER_MS;
+
+const struct long_kind *long_commands_kind_of(const struct request *request) {
+    const unsigned rules = request->command->command->rules;
+    if ((rules & RULE_RESTORES) != 0) {
+        return request->has_blocks ? &long_restore_kind : nullptr;
+    }
+    if ((rules & RULE_COPIES_VALUE) != 0) {
+        return &long_copy_kind;
+    }
+    return (rules & RULE_SEARCHES) != 0 ? &searching_kind : nullptr;
+}
+
+/* ---- lifecycle ---- */
+
+/* Moves the state of a command that has paused for the first time into the request list. */
+static struct long_command *keep(struct connection *connection, const struct long_command *first) {
+    struct long_command *command = memory_alloc(sizeof(*command));
+    *command = *first;
+    command->node = connection->home->node;
+    command->watched_us = clock_monotonic_us();
+    work_share_init(&command->share, connection, WORK_TURN_RUN, command->kind->has_large_reply);
+    connection->requests->long_command = command;
+    return command;
+}
+
+void long_commands_drop(struct long_command *command) {
+    if (command == nullptr) {
+        return;
+    }
+    if (command->state != nullptr) {
+        command->kind->drop(command->state);
+    }
+    work_budget_leave(command->node, &command->share);
+    memory_free(command);
+}
+
+/* ---- the client ---- */
+
+void long_commands_yield(struct connection *connection) {
+    struct long_command *command = connection->requests->long_command;
+    work_budget_yield(command->node, &command->share);
+}
+
+bool long_commands_need_home(const struct connection *connection) {
+    return clock_monotonic_us() - connection->requests->long_command->watched_us >= WATCH_PERIOD_US;
+}
+
+void long_commands_watch_client(struct connection *connection) {
+    struct long_command *command = connection->requests->long_command;
+    if (!long_commands_need_home(connection)) {
+        return;
+    }
+    command->watched_us = clock_monotonic_us();
+    command->is_canceled |=
+        command->is_cancelable && connection->face != FACE_TUNNEL &&
+        (connection->output.has_departed || delay_is_abandoned(connection, DELAY_GRACE_MS));
+}
+
+void long_commands_cancel(struct connection *connection) {
+    struct long_command *command = connection->requests->long_command;
+    command->is_canceled = command->is_cancelable;
+}
+
+/* ---- runs ---- */
+
+/* Whether another worker may compare the memory with maxmemory during a run. Options change only
+ * between runs. */
+static bool is_measured(const struct node *node) {
+    return node->worker_count > 1 && node->store_options->maxmemory != 0;
+}
+
+/* Returns the error that ends a command instead of its next run, or nullptr. */
+static const char *find_error(struct long_command *command) {
+    if (command->is_canceled) {
+        return "ERR The search was canceled because the client has closed the connection";
+    }
+    return command->kind->find_error == nullptr ? nullptr : command->kind->find_error(command);
+}
+
+/* Runs the command, and accounts for the memory that the run has left. */
+static enum long_step run_and_account(const struct long_call *run) {
+    struct connection *connection = run->connection;
+    struct long_command *command = run->command;
+    const size_t reply_before = reply_own_bytes(&connection->reply);
+    const enum long_step step = command->kind->run(run);
+    if (step == LONG_DONE) {
+        work_budget_add_reply(connection, reply_own_bytes(&connection->reply) - reply_before);
+        command->state = nullptr;
+        long_commands_drop(long_commands_take(connection->requests));
+        return step;
+    }
+    if (connection->requests->long_command == nullptr) {
+        command = keep(connection, command);
+    }
+    connection_next_request(connection)->tries = 0; /* After progress, it needs no stop. */
+    work_budget_resize(command->node, &command->share, command->size_bytes);
+    if (step == LONG_AWAITS_INDEX) {
+        long_commands_yield(connection);
+    }
+    return step;
+}
+
+/* What a run allocates is not published until the run ends, so it is declared in advance. */
+static enum long_step run_in_transit(const struct long_call *run) {
+    struct worker *worker = run->worker;
+    transit_add(worker->node, RUN_TRANSIT_BYTES);
+    const enum long_step step = run_and_account(run);
+    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
+        worker_publish_held_heap(worker->node->workers[locks_first(left)]);
+    }
+    transit_remove(worker->node, RUN_TRANSIT_BYTES);
+    return step;
+}
+
+enum long_step long_commands_run(const struct long_kind *kind, struct long_call run) {
+    struct connection *connection = run.connection;
+    struct long_command *earlier = connection->requests->long_command;
+    if (earlier != nullptr) {
+        ASSERT(earlier->kind == kind);
+        if (connection->home == run.worker && !connection->is_away) {
+            long_commands_watch_client(connection);
+        }
+        const char *error = find_error(earlier);
+        if (error != nullptr) {
+            reply_error(&connection->reply, error);
+            long_commands_drop(long_commands_take(connection->requests));
+            return LONG_DONE;
+        }
+        if (!work_budget_admit(earlier->node, &earlier->share, earlier->size_bytes)) {
+            connection_next_request(connection)->tries = 0;
+            return LONG_AWAITS_BUDGET;
+        }
+    }
+    struct long_command first = {.kind = kind};
+    run.command = earlier != nullptr ? earlier : &first;
+    return is_measured(run.worker->node) ? run_in_transit(&run) : run_and_account(&run);
+}

@@ -1,0 +1,412 @@
+/* Runs every command that can pause against every rule for long commands, on one server and at the
+ * standalone port. DEBUG PAUSE-LONG-READS keeps the commands unfinished after their first run. */
+#include "core/commands/families.h"
+#include "core/search/commands/search_define.h"
+#include "core/search/commands/search_read.h"
+#include "tests/integration/faces.h"
+#include "tests/integration/process.h"
+#include "tests/integration/replicas.h"
+
+constexpr long long MIB = 1024LL * 1024;
+constexpr int ELEMENTS = 10000;
+constexpr int CLIENTS_PER_ROW = 6;
+constexpr size_t LINE_BYTES = 256;
+
+/* How a command differs from a long read. */
+enum trait : uint8_t {
+    READS,
+    CANCELS,  /* it ends when its client leaves, and at its TIMEOUT */
+    MOVES,    /* it takes {a}source<n> to {d}target<n> */
+    COPIES,   /* it replaces {d}target<n> */
+    RESTORES, /* the same, with a payload after the key and the TTL */
+    DELETES,  /* it deletes the documents of the index gone<n> */
+    IS_BRIEF, /* it pauses only while an index is being built, or in another topology */
+};
+
+/* In a command, # stands for a number that each client has for itself. */
+static const struct row {
+    const char *command;
+    enum trait trait;
+} rows[] = {
+    {"KEYS {a}doc:*", READS},
+    {"HGETALL {a}hash", READS},
+    {"HKEYS {a}hash", READS},
+    {"HVALS {a}hash", READS},
+    {"SMEMBERS {a}set", READS},
+    {"LRANGE {a}list 0 -1", READS},
+    {"ZRANGE {a}zset 0 -1", READS},
+    {"ZRANGEBYLEX {a}zset - +", READS},
+    {"ZRANGEBYSCORE {a}zset 0 0", READS},
+    {"ZREVRANGE {a}zset 0 -1", READS},
+    {"ZREVRANGEBYLEX {a}zset + -", READS},
+    {"ZREVRANGEBYSCORE {a}zset 0 0", READS},
+    {"XRANGE {a}stream - +", READS},
+    {"XREVRANGE {a}stream + -", READS},
+    {"XREAD STREAMS {a}stream 0", READS},
+    {"FT.SEARCH docs * LIMIT 0 10000", CANCELS},
+    {"FT.AGGREGATE docs * LOAD *", CANCELS},
+    {"FT.INFO docs", IS_BRIEF},
+    {"FT.CREATE new# PREFIX 1 new: SCHEMA n NUMERIC", IS_BRIEF},
+    {"FT.DROPINDEX gone# DD", DELETES},
+    {"RENAME {a}source# {d}target#", MOVES},
+    {"RENAMENX {a}source# {d}target#", MOVES},
+    {"MOVE {a}source# 1", IS_BRIEF},
+    {"COPY {a}zset {d}target# REPLACE", COPIES},
+    {"RESTORE {d}target#", RESTORES},
+    {"RESTORE-ASKING {d}target#", RESTORES},
+};
+
+constexpr int ROWS = (int)UNIT_COUNT(rows);
+
+START_TEST(the_table_has_every_command_that_can_pause) {
+    static const struct command *const families[] = {DATA_COMMAND_FAMILIES, search_define_commands,
+                                                     search_read_commands, search_info_commands};
+    struct command_table *table = command_table_new(families, UNIT_COUNT(families));
+    int found = 0;
+    for (size_t i = 0; i < command_table_count(table); i++) {
+        const struct command *command = command_table_at(table, i)->command;
+        const unsigned rules = RULE_READS_LONG | RULE_SEARCHES | RULE_COPIES_VALUE | RULE_RESTORES;
+        const size_t length = strlen(command->name);
+        bool is_listed = false;
+        for (int row = 0; row < ROWS; row++) {
+            is_listed |= strncasecmp(rows[row].command, command->name, length) == 0 &&
+                         rows[row].command[length] == ' ';
+        }
+        ck_assert_msg(is_listed || (command->rules & rules) == 0, "%s is missing", command->name);
+        found += (command->rules & rules) != 0 ? 1 : 0;
+    }
+    ck_assert_int_eq(found, ROWS);
+    command_table_free(table);
+}
+END_TEST
+
+/* ---- the servers ---- */
+
+static const struct {
+    const char *workers;
+    size_t nodes_count;
+} layouts[] = {{"--workers 1", 1}, {"--workers 1", 2}, {"--workers 3", 1}, {"--workers 3", 2}};
+
+/* With two nodes, clients use the first one, and the second one has the slots of {a} and {d}. */
+struct scene {
+    struct server nodes[2];
+    size_t count;
+    redisContext *admins[2];
+    redisContext *owner;
+    redisReply *dump; /* of {a}small */
+};
+
+static redisContext *scene_connect(const struct scene *scene) {
+    return scene->count == 1 ? server_connect(&scene->nodes[0])
+                             : standalone_connect(&scene->nodes[0]);
+}
+
+static void ask_all(const struct scene *scene, const char *command) {
+    for (size_t i = 0; i < scene->count; i++) {
+        EXPECT(scene->admins[i], "+OK", command);
+    }
+}
+
+/* Sends a command in which # stands for the number. */
+static void send_numbered(redisContext *client, const char *pattern, int number) {
+    char command[LINE_BYTES];
+    size_t length = 0;
+    for (const char *at = pattern; *at != '\0'; at++) {
+        length += *at == '#' ? (size_t)snprintf(command + length, 16, "%d", number)
+                             : (size_t)snprintf(command + length, 2, "%c", *at);
+    }
+    client_send(client, command);
+}
+
+static void expect_numbered(redisContext *client, const char *wanted, const char *pattern,
+                            int number) {
+    send_numbered(client, pattern, number);
+    const struct reply_text got = client_read(client);
+    ck_assert_msg(strcmp(got.bytes, wanted) == 0, "%s, with %s: got '%s'", pattern,
+                  rows[number % ROWS].command, got.bytes);
+}
+
+static void run_script(redisContext *client, const char *script, int argument) {
+    redisReply *reply = redisCommand(client, "EVAL %s 1 a %d", script, argument);
+    ck_assert_msg(reply->type == REDIS_REPLY_NIL, "%s", reply->str);
+    freeReplyObject(reply);
+}
+
+/* Creates what the command of client `number` uses up. */
+static void prepare(redisContext *client, int number) {
+    const struct row *row = &rows[number % ROWS];
+    if (strstr(row->command, "source#") != nullptr) {
+        expect_numbered(client, ":1", "COPY {a}zset {a}source#", number);
+    } else if (row->trait == COPIES || row->trait == RESTORES) {
+        expect_numbered(client, ":1", "COPY {a}zset {d}target#", number);
+    } else if (row->trait == DELETES) {
+        run_script(client,
+                   "for i = 1, 500 do redis.call('HSET', '{a}' .. ARGV[1] .. ':' .. i, 'n', i) end",
+                   number);
+        expect_numbered(client, "+OK", "FT.CREATE gone# PREFIX 1 {a}#: SCHEMA n NUMERIC", number);
+        expect_numbered(client, "[:500]", "FT.SEARCH gone# * LIMIT 0 0", number);
+    }
+}
+
+/* Starts the servers, with data for `clients` commands. Most replies have about 1 MB. */
+static struct scene scene_start(int layout, int clients) {
+    struct scene scene = {.count = layouts[layout].nodes_count};
+    char options[LINE_BYTES];
+    snprintf(options, sizeof(options), "%s --enable-debug-command yes", layouts[layout].workers);
+    if (scene.count == 1) {
+        scene.nodes[0] = server_start(options, nullptr);
+    } else {
+        faces_start(scene.nodes, 2, options);
+        faces_form(scene.nodes, 2, 2);
+    }
+    for (size_t i = 0; i < scene.count; i++) {
+        scene.owner = scene.admins[i] = server_connect(&scene.nodes[i]);
+    }
+    run_script(scene.owner,
+               "for i = 1, ARGV[1] do local e = ('e'):rep(80) .. i "
+               "redis.call('HSET', '{a}hash', e, e) redis.call('SADD', '{a}set', e) "
+               "redis.call('RPUSH', '{a}list', e) redis.call('ZADD', '{a}zset', 0, e) "
+               "redis.call('XADD', '{a}stream', i, 'f', e) redis.call('ZADD', '{a}small', 0, i) "
+               "redis.call('HSET', '{a}doc:' .. e, 'n', i) end",
+               ELEMENTS);
+    scene.dump = redisCommand(scene.owner, "DUMP {a}small");
+    redisContext *client = scene_connect(&scene);
+    EXPECT(client, "+OK", "FT.CREATE docs PREFIX 1 {a}doc: SCHEMA n NUMERIC");
+    EXPECT(client, "[:10000]", "FT.SEARCH docs * LIMIT 0 0");
+    for (int i = 0; i < clients; i++) {
+        prepare(client, i);
+    }
+    redisFree(client);
+    return scene;
+}
+
+static void scene_stop(struct scene *scene) {
+    freeReplyObject(scene->dump);
+    for (size_t i = 0; i < scene->count; i++) {
+        redisFree(scene->admins[i]);
+    }
+    if (scene->count == 1) {
+        server_stop(&scene->nodes[0]);
+    } else {
+        nodes_stop(scene->nodes, scene->count);
+    }
+}
+
+/* Sends the command of client `number`. */
+static void send_row(const struct scene *scene, redisContext *client, int number) {
+    const struct row *row = &rows[number % ROWS];
+    if (row->trait != RESTORES) {
+        send_numbered(client, row->command, number);
+        return;
+    }
+    redisAppendCommand(client, "%b {d}target%d 0 %b REPLACE", row->command,
+                       strcspn(row->command, " "), number, scene->dump->str, scene->dump->len);
+    for (int is_done = 0; is_done == 0;) {
+        ck_assert_int_eq(redisBufferWrite(client, &is_done), REDIS_OK);
+    }
+}
+
+/* Reads the replies of clients 0, 1, ... at the same time, up to that of a final PING. */
+static void expect_replies(redisContext *const *clients, int count) {
+    static const char end[] = "+PONG\r\n";
+    struct pollfd sockets[ROWS * CLIENTS_PER_ROW];
+    size_t received[ROWS * CLIENTS_PER_ROW] = {};
+    char tails[ROWS * CLIENTS_PER_ROW][sizeof(end)] = {};
+    for (int i = 0; i < count; i++) {
+        client_send(clients[i], "PING");
+        sockets[i] = (struct pollfd){.fd = clients[i]->fd, .events = POLLIN};
+    }
+    for (int left = count; left > 0;) {
+        ck_assert_int_gt(poll(sockets, (nfds_t)count, SERVER_PATIENCE_SECONDS * 1000), 0);
+        for (int i = 0; i < count; i++) {
+            static char bytes[sizeof(end) + (size_t)256 * 1024];
+            const struct row *row = &rows[i % ROWS];
+            char *fresh = bytes + sizeof(end) - 1;
+            if (sockets[i].revents == 0) {
+                continue;
+            }
+            const ssize_t length = recv(sockets[i].fd, fresh, sizeof(bytes) - sizeof(end), 0);
+            ck_assert_msg(length > 0, "%s: the connection was closed", row->command);
+            if (received[i] == 0 && (fresh[0] == '-' || strncmp(fresh, ":0", 2) == 0)) {
+                ck_abort_msg("%s: %.100s", row->command, fresh);
+            }
+            received[i] += (size_t)length;
+            memcpy(bytes, tails[i], sizeof(end) - 1);
+            memcpy(tails[i], bytes + length, sizeof(end) - 1);
+            if (strcmp(tails[i], end) == 0) {
+                ck_assert(row->trait > CANCELS || received[i] > (size_t)ELEMENTS * 10);
+                sockets[i].fd = -1;
+                left--;
+            }
+        }
+    }
+}
+
+/* ---- many at once in a full cache ---- */
+
+static long long status_bytes(const struct server *server, const char *field) {
+    char directory[32];
+    char text[4096];
+    snprintf(directory, sizeof(directory), "/proc/%d", (int)server->pid);
+    file_read(directory, "status", text, sizeof(text));
+    return 1024 * strtoll(strstr(text, field) + strlen(field), nullptr, 10);
+}
+
+/* Sets maxmemory just above the node's data and idle clients, and returns it. */
+static long long fill_up(redisContext *admin) {
+    char command[LINE_BYTES];
+    const long long bytes =
+        info(admin, "used_memory") - info(admin, "mem_not_counted_for_evict") + 6 * MIB;
+    snprintf(command, sizeof(command), "CONFIG SET maxmemory %lld maxmemory-policy allkeys-lru",
+             bytes);
+    EXPECT(admin, "+OK", command);
+    return bytes;
+}
+
+START_TEST(a_crowd_evicts_nothing_and_stays_within_the_bound) {
+    constexpr int count = ROWS * CLIENTS_PER_ROW;
+    struct scene scene = scene_start(_i, count);
+    redisContext *crowd[count];
+    for (int i = 0; i < count; i++) {
+        crowd[i] = scene_connect(&scene);
+        EXPECT(crowd[i], "+OK", "CLIENT NO-EVICT ON"); /* The test may be slow to read. */
+    }
+    redisContext *other = scene_connect(&scene);
+    long long limits[2];
+    for (size_t i = 0; i < scene.count; i++) {
+        limits[i] = fill_up(scene.admins[i]);
+    }
+    ask_all(&scene, "DEBUG PAUSE-LONG-READS 1");
+    for (int i = 0; i < count; i++) {
+        send_row(&scene, crowd[i], i);
+    }
+    ask_all(&scene, "DEBUG PAUSE-LONG-READS 0");
+    server_sleep_ms(300); /* Nobody reads, so the unsent replies use up the budget. */
+    EXPECT(other, "[]", "KEYS nothing*");
+    EXPECT(other, "[:10000]", "FT.SEARCH docs * LIMIT 0 0");
+    expect_replies(crowd, count);
+    for (size_t i = 0; i < scene.count; i++) {
+        const struct server *node = &scene.nodes[i];
+        ck_assert_int_eq(info(scene.admins[i], "evicted_keys"), 0);
+        /* The manual adds the work budget, the first 64 KiB of each command, and the WAL. */
+        const long long bound = limits[i] * 115 / 100 + 32 * MIB + 32 * MIB;
+        const long long peak = status_bytes(node, "VmHWM:") - status_bytes(node, "RssFile:");
+        ck_assert_msg(server_is_sanitized() || peak <= bound, "node %zu: %lld MiB of %lld", i,
+                      peak / MIB, bound / MIB);
+    }
+    for (int i = 0; i < count; i++) {
+        redisFree(crowd[i]);
+    }
+    redisFree(other);
+    scene_stop(&scene);
+}
+END_TEST
+
+/* ---- timeouts, clients that leave, and waiters ---- */
+
+static bool holds_target(int number) {
+    const enum trait trait = rows[number % ROWS].trait;
+    return trait == MOVES || trait == COPIES || trait == RESTORES;
+}
+
+/* Waits until the command of this client has had its first run. */
+static void await_begun(const struct scene *scene, int number) {
+    char name[32];
+    snprintf(name, sizeof(name), "name=client%d ", number);
+    for (struct patience patience = PATIENCE;;) {
+        redisReply *list = redisCommand(scene->owner, "CLIENT LIST");
+        const char *line = strstr(list->str, name);
+        const char *command = line == nullptr ? "" : strstr(line, " cmd=") + strlen(" cmd=");
+        const bool has_begun = strncasecmp(command, rows[number % ROWS].command, 4) == 0;
+        freeReplyObject(list);
+        if (has_begun) {
+            return;
+        }
+        patience_wait(&patience, "%s has not begun", rows[number % ROWS].command);
+    }
+}
+
+START_TEST(a_long_command_is_neither_idle_nor_an_outage) {
+    struct scene scene = scene_start(_i, 2 * ROWS);
+    redisContext *stayers[ROWS];
+    redisContext *poppers[ROWS] = {};
+    redisContext *observer = scene_connect(&scene);
+    ask_all(&scene, "DEBUG PAUSE-LONG-READS 1");
+    for (int i = 0; i < ROWS; i++) {
+        stayers[i] = scene_connect(&scene);
+        expect_numbered(stayers[i], "+OK", "CLIENT SETNAME client#", i);
+        send_row(&scene, stayers[i], i);
+        if (rows[i].trait == IS_BRIEF) {
+            client_send(stayers[i], "KEYS {a}doc:*"); /* Otherwise the client would be idle. */
+        }
+        redisContext *leaver = scene_connect(&scene);
+        send_row(&scene, leaver, ROWS + i);
+        send_numbered(leaver, "SET {a}after-own# 1", i);
+        redisFree(leaver);
+        if (holds_target(i)) {
+            await_begun(&scene, i);
+            poppers[i] = scene_connect(&scene);
+            send_numbered(poppers[i], "BZPOPMIN {d}target# 0.05", i);
+            leaver = scene_connect(&scene);
+            send_numbered(leaver, "ZADD {d}target# 1 newcomer", i);
+            send_numbered(leaver, "SET {a}after-other# 1", i);
+            redisFree(leaver);
+        } else if (rows[i].trait == CANCELS) {
+            char command[LINE_BYTES];
+            snprintf(command, sizeof(command), "%s TIMEOUT 20", rows[i].command);
+            EXPECT_PART(observer, "Timeout limit was reached", command);
+        }
+    }
+
+    /* The sweep that closes an idle client has seen the others, which have waited longer. */
+    redisContext *idler = scene_connect(&scene);
+    EXPECT(scene.admins[0], "+OK", "CONFIG SET timeout 1");
+    for (struct pollfd end = {.fd = idler->fd, .events = POLLIN}; poll(&end, 1, 100) == 0;) {
+        EXPECT(scene.admins[0], "+PONG", "PING");
+        EXPECT(observer, "+PONG", "PING");
+    }
+    server_sleep_ms(300);
+    EXPECT(scene.admins[0], "+OK", "CONFIG SET timeout 0");
+    for (int i = 0; i < ROWS; i++) {
+        if (rows[i].trait == CANCELS) {
+            eventually((send_numbered(observer, "EXISTS {a}after-own#", i),
+                        strcmp(client_read(observer).bytes, ":1") == 0));
+        } else if (rows[i].trait != IS_BRIEF) {
+            expect_numbered(observer, ":0", "EXISTS {a}after-own# {a}after-other#", i);
+        }
+    }
+
+    ask_all(&scene, "DEBUG PAUSE-LONG-READS 0");
+    expect_replies(stayers, ROWS);
+    for (int i = 0; i < ROWS; i++) {
+        const char *wanted = holds_target(i) ? ":2" : ":1";
+        eventually_msg((send_numbered(observer, "EXISTS {a}after-own# {a}after-other#", i),
+                        strcmp(client_read(observer).bytes, wanted) == 0),
+                       "%s: a write was dropped", rows[i].command);
+        if (holds_target(i)) {
+            ck_assert_ptr_nonnull(strstr(client_read(poppers[i]).bytes, "[{d}target"));
+            expect_numbered(observer, "1", "ZSCORE {d}target# newcomer", i);
+            expect_numbered(observer, ":10000", "ZCARD {d}target#", ROWS + i);
+            redisFree(poppers[i]);
+        }
+        redisFree(stayers[i]);
+    }
+    redisFree(idler);
+    redisFree(observer);
+    scene_stop(&scene);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("long_commands");
+    TCase *tcase = tcase_create("long_commands");
+    const int first = server_is_sanitized() ? 2 : 0;
+    tcase_set_timeout(tcase, SERVER_PATIENCE_SECONDS);
+    tcase_add_test(tcase, the_table_has_every_command_that_can_pause);
+    tcase_add_loop_test(tcase, a_crowd_evicts_nothing_and_stays_within_the_bound, first,
+                        UNIT_COUNT(layouts));
+    tcase_add_loop_test(tcase, a_long_command_is_neither_idle_nor_an_outage, first,
+                        UNIT_COUNT(layouts));
+    suite_add_tcase(suite, tcase);
+    return unit_run(suite);
+}
