@@ -15,6 +15,7 @@ struct group {
     struct query_operands inner;
     struct query_operands outer;
     struct field_set fields; /* where words are searched */
+    struct span unusable;    /* the name of one of those fields that matches nothing, or empty */
     bool has_named_fields;   /* this group or one around it is a GROUP_FIELDS */
     bool has_alternatives;
     bool follows_vector_clause;
@@ -50,6 +51,7 @@ static bool has_vector_clause(const struct query_parser *parser) {
 
 struct field_bitmap {
     uint64_t words[INDEX_FIELDS_MAX / BITMAP_WORD_BITS];
+    struct span unusable; /* the name of a field that has been left out, or empty */
 };
 
 static void bitmap_add(struct field_bitmap *bitmap, size_t position) {
@@ -71,7 +73,7 @@ static struct field_set keep_fields(struct query_parser *parser,
 }
 
 static struct field_set all_text_fields(struct query_parser *parser) {
-    struct field_bitmap bitmap = {{0}};
+    struct field_bitmap bitmap = {};
     for (uint32_t i = 0; i < parser->definition->fields_count; i++) {
         const struct index_field *field = &parser->definition->fields[i];
         if (field->type == INDEX_TEXT && !field->is_unsearchable) {
@@ -81,12 +83,18 @@ static struct field_set all_text_fields(struct query_parser *parser) {
     return keep_fields(parser, &bitmap);
 }
 
-static void add_text_field(struct query_parser *parser, struct field_bitmap *bitmap,
+static bool add_text_field(struct query_parser *parser, struct field_bitmap *bitmap,
                            struct span name) {
-    const struct index_field *field = query_find_field(parser, name, INDEX_TEXT);
-    if (field != NULL) {
-        bitmap_add(bitmap, (size_t)(field - parser->definition->fields));
+    const struct index_field *field;
+    if (!query_find_field(parser, name, INDEX_TEXT, &field)) {
+        return false;
     }
+    if (field != nullptr) {
+        bitmap_add(bitmap, (size_t)(field - parser->definition->fields));
+    } else {
+        bitmap->unusable = name;
+    }
+    return true;
 }
 
 /* ---- groups ---- */
@@ -103,10 +111,21 @@ static bool open_group(struct group_stack *stack, enum group_kind kind) {
         .inner = query_builder_begin(&parser->builder, is_dialect_1(parser) ? QUERY_OR : QUERY_AND),
         .outer = query_builder_begin(&parser->builder, is_dialect_1(parser) ? QUERY_AND : QUERY_OR),
         .fields = is_root ? all_text_fields(parser) : top(stack)->fields,
+        .unusable = is_root ? (struct span){} : top(stack)->unusable,
         .has_named_fields = kind == GROUP_FIELDS || (!is_root && top(stack)->has_named_fields),
         .follows_vector_clause = has_vector_clause(parser)};
     stack->groups[stack->count++] = group;
     return true;
+}
+
+static bool open_negation(struct group_stack *stack) {
+    const struct span unusable = top(stack)->unusable;
+    const struct index_field *field;
+    stack->parser.negations_count++;
+    /* In "@a:-x", the field has been looked up before its negation was known. */
+    return (unusable.length == 0 ||
+            query_find_field(&stack->parser, unusable, INDEX_TEXT, &field)) &&
+           open_group(stack, GROUP_NEGATION);
 }
 
 static void end_inner_list(struct query_builder *builder, struct group *group) {
@@ -154,6 +173,12 @@ static bool close_group(struct group_stack *stack, struct operand *result) {
     if (result->has_vector_range && (group->has_alternatives || group->kind == GROUP_NEGATION)) {
         return lexer_refuse(&parser->lexer, "VECTOR_RANGE inside a union (|) or a negation (-)");
     }
+    /* Dropping this condition would make the query match more than was asked for. */
+    if (group->kind == GROUP_FIELDS && !result->has_nodes) {
+        query_builder_add_leaf(&parser->builder, (struct query_node){.op = QUERY_NONE});
+        result->has_nodes = true;
+    }
+    parser->negations_count -= group->kind == GROUP_NEGATION;
     if (group->kind == GROUP_NEGATION && result->has_nodes) {
         const struct query_operands negated = {
             .op = QUERY_NOT, .first = group->outer.first, .count = 1};
@@ -209,13 +234,15 @@ static bool parse_field(struct group_stack *stack) {
         return query_parse_comparison(parser);
     }
     const struct span name = lexer->token.text;
-    struct field_bitmap fields = {{0}};
+    struct field_bitmap fields = {};
     bool is_single = true;
     for (lexer_advance(lexer); lexer_accept(lexer, '|'); lexer_advance(lexer)) {
         if (!is_at_plain_word(lexer)) {
             return lexer_fail(lexer);
         }
-        add_text_field(parser, &fields, lexer->token.text);
+        if (!add_text_field(parser, &fields, lexer->token.text)) {
+            return false;
+        }
         is_single = false;
     }
     if (!lexer_expect(lexer, ':')) {
@@ -228,11 +255,11 @@ static bool parse_field(struct group_stack *stack) {
         return query_is_at_vector_range(parser) ? query_parse_vector_range(parser, name)
                                                 : query_parse_range(parser, name);
     }
-    add_text_field(parser, &fields, name);
-    if (!open_group(stack, GROUP_FIELDS)) {
+    if (!add_text_field(parser, &fields, name) || !open_group(stack, GROUP_FIELDS)) {
         return false;
     }
     top(stack)->fields = keep_fields(parser, &fields);
+    top(stack)->unusable = fields.unusable;
     return true;
 }
 
@@ -244,7 +271,7 @@ static bool parse_symbol(struct group_stack *stack) {
         return open_group(stack, GROUP_PARENTHESES);
     case '-':
         lexer_advance(lexer);
-        return open_group(stack, GROUP_NEGATION);
+        return open_negation(stack);
     case '*':
         return parse_star(stack);
     case '~':
@@ -362,7 +389,8 @@ static bool parse_query(struct group_stack *stack) {
         }
     }
     if (parser->builder.query->nodes_count == 0) {
-        const struct query_node root = {.op = has_vector_clause(parser) ? QUERY_ALL : QUERY_NONE};
+        const bool is_range = parser->builder.query->vector.kind == VECTOR_CLAUSE_RANGE;
+        const struct query_node root = {.op = is_range ? QUERY_ALL : QUERY_NONE};
         query_builder_add_leaf(&parser->builder, root);
     }
     return lexer->token.kind == TOKEN_END || lexer_fail(lexer);

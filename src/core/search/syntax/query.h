@@ -16,11 +16,16 @@
  *   @t:a b*        (@t:a) b*        @t:(a b*)
  *   @t:a b | c     @t:(a b | c)     ((@t:a) b) | c
  *
- * Stop words are dropped, and so is an operator that loses all its operands. As in RediSearch 2, a
- * condition on an unknown field, or on a field of another type, matches nothing.
+ * Stop words are dropped, and so is an operator that loses all its operands. A field's condition or
+ * a whole filter of only stop words matches nothing.
+ *
+ * As in Redis 8, an unknown field or a field of another type is an error from dialect 2 on. In
+ * dialect 1 it matches nothing, and so does a NOINDEX field in all dialects. Negating such a
+ * condition is always an error, because the result would be all documents.
  *
  * A query has at most one vector clause, which applies to the documents that pass the filter.
- * Parameters are substituted as values after the query string has been split into tokens.
+ * Parameters are substituted after the query string has been split into tokens, and their values
+ * are literal.
  */
 #ifndef TARN_SEARCH_QUERY_H
 #define TARN_SEARCH_QUERY_H

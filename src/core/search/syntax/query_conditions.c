@@ -12,11 +12,49 @@ static struct span unescape(struct query_parser *parser, struct span text) {
     return buffer_span(&parser->scratch);
 }
 
-const struct index_field *query_find_field(struct query_parser *parser, struct span name,
-                                           enum index_field_type type) {
-    const struct index_field *field =
+/* Reports why a condition of this type cannot use the field, which may be nullptr. The texts begin
+ * like those of Redis 8, which applications match. */
+static bool fail_field(struct query_parser *parser, struct span name, enum index_field_type type,
+                       const struct index_field *field) {
+    static const char *const types[] = {[INDEX_TAG] = "TAG",
+                                        [INDEX_NUMERIC] = "NUMERIC",
+                                        [INDEX_TEXT] = "TEXT",
+                                        [INDEX_VECTOR] = "VECTOR"};
+    struct buffer *error = parser->lexer.error;
+    const size_t offset =
+        (size_t)(name.bytes - parser->lexer.source->text.bytes) - (name.bytes[-1] == '@');
+    if (field == nullptr) {
+        return syntax_error(error, "Unknown field at offset %zu near %.*s", offset,
+                            SYNTAX_SHOWN(name));
+    }
+    if (field->type != type) {
+        return syntax_error(error,
+                            "Expected a %s field at offset %zu near %.*s, which is a %s field",
+                            types[type], offset, SYNTAX_SHOWN(name), types[field->type]);
+    }
+    return syntax_error(error, "Unsearchable field at offset %zu near %.*s: it has NOINDEX", offset,
+                        SYNTAX_SHOWN(name));
+}
+
+bool query_find_field(struct query_parser *parser, struct span name, enum index_field_type type,
+                      const struct index_field **field) {
+    const struct index_field *named =
         index_definition_field(parser->definition, unescape(parser, name));
-    return field != NULL && field->type == type && !field->is_unsearchable ? field : NULL;
+    const bool has_type = named != nullptr && named->type == type;
+    *field = has_type && !named->is_unsearchable ? named : nullptr;
+    const bool may_match_nothing = parser->negations_count == 0 && type != INDEX_VECTOR &&
+                                   (has_type || parser->lexer.source->dialect == 1);
+    return *field != nullptr || may_match_nothing || fail_field(parser, name, type, named);
+}
+
+/* Appends a value of the current token. Only the query string has escapes, and a parameter has
+ * none. */
+static void append_value(struct query_parser *parser, struct span value) {
+    if (parser->lexer.token.kind == TOKEN_PARAMETER) {
+        buffer_append_span(&parser->scratch, value);
+    } else {
+        lexer_unescape(&parser->scratch, value);
+    }
 }
 
 /* Returns the set of a field, which may be NULL. */
@@ -95,10 +133,13 @@ static void add_phrase(struct query_parser *parser, struct field_set fields, str
     }
 }
 
-static void add_word(struct query_parser *parser, struct field_set fields, struct span escaped) {
+static void add_word(struct query_parser *parser, struct field_set fields, struct span value) {
     const struct token *token = &parser->lexer.token;
+    buffer_clear(&parser->scratch);
+    append_value(parser, value);
     struct query_node node = {.op = QUERY_WORD,
-                              .text = analyzer_fold(parser->analyzer, unescape(parser, escaped)),
+                              .text =
+                                  analyzer_fold(parser->analyzer, buffer_span(&parser->scratch)),
                               .affix = token->affix};
     if (node.affix == QUERY_WHOLE && index_definition_is_stop_word(parser->definition, node.text)) {
         /* The value of a parameter never changes the structure of the query. */
@@ -199,12 +240,15 @@ static bool read_tag(struct query_parser *parser, enum query_affix *affix) {
             !lexer_value(lexer, &value)) {
             return false;
         }
-        lexer_unescape(&parser->scratch, value);
+        append_value(parser, value);
     }
 }
 
 bool query_parse_tags(struct query_parser *parser, struct span field_name) {
-    const struct index_field *field = query_find_field(parser, field_name, INDEX_TAG);
+    const struct index_field *field;
+    if (!query_find_field(parser, field_name, INDEX_TAG, &field)) {
+        return false;
+    }
     const struct field_set fields = set_of(parser, field);
     struct query_operands tags = query_builder_begin(&parser->builder, QUERY_OR);
     do {
@@ -235,7 +279,7 @@ struct interval {
     struct bound max;
 };
 
-static void add_range(struct query_parser *parser, struct span field_name, struct interval range) {
+static bool add_range(struct query_parser *parser, struct span field_name, struct interval range) {
     const struct query_node node = {
         .op = QUERY_RANGE,
         .min = range.min.is_exclusive ? nextafter(range.min.value, INFINITY) : range.min.value,
@@ -244,8 +288,12 @@ static void add_range(struct query_parser *parser, struct span field_name, struc
     const bool is_empty = node.min > node.max ||
                           (range.min.is_exclusive && range.min.value == INFINITY) ||
                           (range.max.is_exclusive && range.max.value == -INFINITY);
-    const struct index_field *field = query_find_field(parser, field_name, INDEX_NUMERIC);
+    const struct index_field *field;
+    if (!query_find_field(parser, field_name, INDEX_NUMERIC, &field)) {
+        return false;
+    }
     add_condition(parser, set_of(parser, is_empty ? NULL : field), node);
+    return true;
 }
 
 /* Reads a bound, and skips the white space and the comma after it. */
@@ -295,8 +343,7 @@ bool query_parse_range(struct query_parser *parser, struct span field_name) {
     if (!lexer_accept(lexer, ']')) {
         return is_at_radius(lexer) ? lexer_refuse(lexer, "A GEO condition") : lexer_fail(lexer);
     }
-    add_range(parser, field_name, range);
-    return true;
+    return add_range(parser, field_name, range);
 }
 
 bool query_is_at_comparison(const struct query_parser *parser) {
@@ -320,11 +367,16 @@ bool query_parse_comparison(struct query_parser *parser) {
     }
     lexer_seek(lexer, offset);
     struct query_operands negation = query_builder_begin(&parser->builder, QUERY_NOT);
-    add_range(
-        parser, field_name,
-        (struct interval){.min = relation == '<' ? (struct bound){.value = -INFINITY} : bound,
-                          .max = relation == '>' ? (struct bound){.value = INFINITY} : bound});
-    if (relation == '!') {
+    const struct interval range = {
+        .min = relation == '<' ? (struct bound){.value = -INFINITY} : bound,
+        .max = relation == '>' ? (struct bound){.value = INFINITY} : bound};
+    const bool is_negated = relation == '!';
+    parser->negations_count += is_negated;
+    if (!add_range(parser, field_name, range)) {
+        return false;
+    }
+    parser->negations_count -= is_negated;
+    if (is_negated) {
         query_builder_add_operand(&parser->builder, &negation);
         query_builder_end(&parser->builder, &negation);
     }

@@ -16,6 +16,7 @@ struct query_parser {
     const struct index_definition *definition;
     struct analyzer *analyzer;
     struct buffer scratch;
+    size_t negations_count; /* around the current token */
 };
 
 /* Positions in the definition's fields, in memory of the query. */
@@ -26,9 +27,10 @@ struct field_set {
 
 /* ---- query_conditions.c: a condition on an empty set of fields matches nothing ---- */
 
-/* Returns the searchable field with this type and escaped name, or NULL. */
-const struct index_field *query_find_field(struct query_parser *parser, struct span name,
-                                           enum index_field_type type);
+/* Finds the field with this type and escaped name, which points into the query string. Sets `field`
+ * to nullptr if the condition matches nothing: see query.h. */
+[[nodiscard]] bool query_find_field(struct query_parser *parser, struct span name,
+                                    enum index_field_type type, const struct index_field **field);
 /* A word, a phrase or a parameter. A stop word adds no subtree. */
 bool query_parse_text(struct query_parser *parser, struct field_set fields);
 /* {a | b} */

@@ -44,11 +44,9 @@ static bool begin_clause(struct query_parser *parser, enum vector_clause_kind ki
     if (clause->kind != VECTOR_CLAUSE_NONE) {
         return lexer_refuse(&parser->lexer, "More than one KNN or VECTOR_RANGE clause");
     }
-    const struct index_field *field = query_find_field(parser, field_name, INDEX_VECTOR);
-    if (field == NULL) {
-        return syntax_error(parser->lexer.error,
-                            "Unknown field `%.*s`: the index has no VECTOR field with this name",
-                            SYNTAX_SHOWN(field_name));
+    const struct index_field *field;
+    if (!query_find_field(parser, field_name, INDEX_VECTOR, &field)) {
+        return false;
     }
     clause->kind = kind;
     clause->field = (uint16_t)(field - parser->definition->fields);

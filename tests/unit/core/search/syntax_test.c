@@ -308,10 +308,10 @@ static void check_queries(unsigned dialect, const struct example *examples, size
     static const float vector[] = {1, 2};
     static const float invalid[] = {1, NAN};
     const struct span parameters[] = {
-        SPAN_LITERAL("word"), SPAN_LITERAL("Cats"), SPAN_LITERAL("stop"),
-        SPAN_LITERAL("the"),  SPAN_LITERAL("odd"),  SPAN_LITERAL("x} | $n y*"),
-        SPAN_LITERAL("n"),    SPAN_LITERAL("5"),    SPAN_LITERAL("B"),
-        span_of(vector, 8),   SPAN_LITERAL("nan"),  span_of(invalid, 8)};
+        SPAN_LITERAL("word"), SPAN_LITERAL("Cats"),       SPAN_LITERAL("stop"), SPAN_LITERAL("the"),
+        SPAN_LITERAL("odd"),  SPAN_LITERAL("x} | $n y*"), SPAN_LITERAL("n"),    SPAN_LITERAL("5"),
+        SPAN_LITERAL("B"),    span_of(vector, 8),         SPAN_LITERAL("nan"),  span_of(invalid, 8),
+        SPAN_LITERAL("path"), SPAN_LITERAL("a\\_b\\\\c")};
     struct index_definition *definition = define(SCHEMA);
     for (size_t i = 0; i < count; i++) {
         struct buffer result = BUFFER_EMPTY;
@@ -383,7 +383,6 @@ START_TEST(query_has_words_phrases_tags_and_ranges) {
         {"@n:[-inf +inf] @n:[ -1.5e1 , 2 ]", "n:-inf..inf n:-15..2 AND2"},
         {"@n:[(1 (2]", "n:1.0000000000000002..1.9999999999999998"},
         {"@n:[(1 1] @n:[(inf inf] @n:[-inf (-inf]", "NONE NONE NONE AND3"},
-        {"@zz:{x} @t:{x} @g:[1 2] @g:x @hidden:\"x y\"", "NONE NONE NONE NONE NONE AND5"},
         {"(x", "!Syntax error at offset 1 near x"},
         {"x)", "!Syntax error at offset 1 near x"},
         {"x || y", "!Syntax error at offset 3 near x"},
@@ -397,6 +396,63 @@ START_TEST(query_has_words_phrases_tags_and_ranges) {
         {"@n:[1 x]", "!Syntax error at offset 6 near x"},
     };
     check_in_all_dialects(examples, UNIT_COUNT(examples));
+}
+END_TEST
+
+START_TEST(query_refuses_an_unusable_field_from_dialect_2_on) {
+    static const char *const examples[][3] = {
+        {"@zz:{x}", "NONE", "!Unknown field at offset 0 near zz"},
+        {"x @zz:[1 2]", "x NONE AND2", "!Unknown field at offset 2 near zz"},
+        {"@zz:\"x y\"", "NONE", "!Unknown field at offset 0 near zz"},
+        {"@t|zz:x", "t:x", "!Unknown field at offset 3 near zz"},
+        {"(-x) @zz:y (-z)", "x NOT1 NONE z NOT1 AND3", "!Unknown field at offset 5 near zz"},
+        {"@t:{x}", "NONE", "!Expected a TAG field at offset 0 near t, which is a TEXT field"},
+        {"@g:[2 1]", "NONE", "!Expected a NUMERIC field at offset 0 near g, which is a TAG field"},
+        {"@n:5", "NONE", "!Expected a TEXT field at offset 0 near n, which is a NUMERIC field"},
+        {"@hidden:x", "NONE", "NONE"},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(examples); i++) {
+        check_queries(1, &(struct example){examples[i][0], examples[i][1]}, 1);
+        check_queries(2, &(struct example){examples[i][0], examples[i][2]}, 1);
+    }
+    static const struct example of_dialect_2[] = {
+        {"@zz>1", "!Unknown field at offset 0 near zz"},
+        {"@zz:[VECTOR_RANGE 1 $B]", "!Unknown field at offset 0 near zz"},
+        {"*=>[KNN 1 @zz $B]", "!Unknown field at offset 10 near zz"},
+        {"@n!=1 @hidden:x", "n:1..1 NOT1 NONE AND2"},
+    };
+    check_queries(2, of_dialect_2, UNIT_COUNT(of_dialect_2));
+}
+END_TEST
+
+START_TEST(query_never_negates_an_unusable_field) {
+    static const struct example examples[] = {
+        {"-@zz:{x}", "!Unknown field at offset 1 near zz"},
+        {"-(x | (@zz:[1 2]))", "!Unknown field at offset 7 near zz"},
+        {"@t|zz:(x (-y))", "!Unknown field at offset 3 near zz"},
+        {"-@g:x", "!Expected a TEXT field at offset 1 near g, which is a TAG field"},
+        {"-@hidden:x", "!Unsearchable field at offset 1 near hidden: it has NOINDEX"},
+        {"@hidden:-x", "!Unsearchable field at offset 0 near hidden: it has NOINDEX"},
+    };
+    check_in_all_dialects(examples, UNIT_COUNT(examples));
+}
+END_TEST
+
+START_TEST(query_keeps_a_condition_of_only_stop_words) {
+    static const struct example examples[] = {
+        {"@t:it @g:{x}", "NONE g:{x} AND2"},
+        {"x @t|u:(it | (the a))", "x NONE AND2"},
+        {"x -@t:it", "x NONE NOT1 AND2"},
+        {"@t:(it x)", "t:x"},
+    };
+    check_in_all_dialects(examples, UNIT_COUNT(examples));
+    static const struct example of_dialect_2[] = {
+        {"@t:$stop x", "NONE x AND2"},
+        {"(@t:(it))=>[KNN 1 @v $B AS d]", "NONE; nearest 1 of 1,2 in 7 as d"},
+        {"(it)=>[KNN 1 @v $B AS d]", "NONE; nearest 1 of 1,2 in 7 as d"},
+        {"@v:[VECTOR_RANGE 1 $B] @t:it", "NONE; within 1 of 1,2 in 7 as "},
+    };
+    check_queries(2, of_dialect_2, UNIT_COUNT(of_dialect_2));
 }
 END_TEST
 
@@ -429,6 +485,8 @@ END_TEST
 START_TEST(query_takes_parameters_and_quoted_strings_as_data) {
     static const struct example examples[] = {
         {"@g:{$odd}", "g:{x} | $n y*}"},
+        {"@g:{$path | $path* | a\\_b}", "g:{a\\_b\\\\c} g:{a\\_b\\\\c*} g:{a_b} OR3"},
+        {"$path *$path", "a\\_b\\\\c *a\\_b\\\\c AND2"},
         {"@t:$odd", "t:x} | $n y*"},
         {"@h:{$word* | \"a-b | c\" | 'd\\'e'}", "h:{Cats*} h:{a-b | c} h:{d'e} OR3"},
         {"x $stop \"the\"", "x NONE NONE AND3"},
@@ -461,7 +519,7 @@ START_TEST(query_has_one_vector_clause_above_its_filter) {
         {"(*=>[KNN 1 @v $B])", "!Syntax error at offset 2 near "},
         {"*=>[KNN -1 @v $B]", "!Syntax error at offset 8 near -1"},
         {"*=>[KNN 1 @v $B AS n]", "!Property `n` already exists in schema"},
-        {"*=>[KNN 1 @t $B]", "!Unknown field `t`: the index has no VECTOR field with this name"},
+        {"*=>[KNN 1 @t $B]", "!Expected a VECTOR field at offset 10 near t, which is a TEXT field"},
         {"*=>[KNN 1 @v $B FOO 1]",
          "!Error parsing vector similarity parameters: Invalid option FOO"},
         {"*=>[KNN 1 @v $word]", "!Error parsing vector similarity query: query vector blob size "
@@ -560,6 +618,9 @@ int main(void) {
         analyzer_stems_short_words_only_in_queries,
         query_operators_reach_as_far_as_the_dialect_says,
         query_has_words_phrases_tags_and_ranges,
+        query_refuses_an_unusable_field_from_dialect_2_on,
+        query_never_negates_an_unusable_field,
+        query_keeps_a_condition_of_only_stop_words,
         query_has_no_stems_if_it_is_verbatim,
         query_means_what_it_says_where_redisearch_does_not,
         query_takes_parameters_and_quoted_strings_as_data,
