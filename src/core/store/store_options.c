@@ -356,6 +356,18 @@ static const struct option rows[] = {
                 "expensive, but note that evaluation delays other commands. 0 means no limit.",
     },
     {
+        .name = "search-default-dialect",
+        .type = OPTION_INTEGER,
+        .flags = OPTION_SHARED,
+        .min = 1,
+        .max = SEARCH_DIALECT_MAX,
+        .offset = offsetof(struct store_options, search_default_dialect),
+        .default_text = "1",
+        .help = "Query dialect of FT.SEARCH and FT.AGGREGATE without DIALECT. A query with PARAMS "
+                "uses at least dialect 2. In a cluster, the value of the node that the client is "
+                "connected to applies.",
+    },
+    {
         .name = "bf-error-rate",
         .alias = "bf.bloom-fp-rate",
         .type = OPTION_CUSTOM,

@@ -52,6 +52,7 @@ static inline bool maxmemory_policy_is_volatile(enum maxmemory_policy policy) {
 }
 
 #define MAXMEMORY_SAMPLES_MAX 64
+constexpr unsigned SEARCH_DIALECT_MAX = 4;
 
 struct store_options {
     int64_t maxmemory;         /* bytes; 0 is no limit. The server derives it from the next field */
@@ -93,6 +94,7 @@ struct store_options {
     double bloom_tightening;
     int64_t bloom_bytes_max;
     int64_t json_path_work_limit; /* 0: no limit */
+    int64_t search_default_dialect;
 };
 
 extern const struct option_table store_option_table;

@@ -3,6 +3,7 @@
  * This server loads no module. The official images of Redis and Valkey load some by default, so
  * CONFIG REWRITE puts their lines into files whose owners never used a module. Those modules only
  * add commands and types, and a client that needs one gets an error. So their lines are accepted.
+ * RediSearch's argument DEFAULT_DIALECT changes what queries mean, so it applies.
  * Any other module might check logins or filter commands, and its line is refused.
  */
 #include "node/config/config_loading.h"
@@ -72,6 +73,29 @@ static const char *official_module_at(struct span path) {
     return NULL;
 }
 
+/* Applies DEFAULT_DIALECT among RediSearch's arguments. The option's own line wins wherever it is,
+ * so that CONFIG REWRITE can save another value. Leaves the number of the other arguments in
+ * `count`. */
+static bool load_search_arguments(struct loading *loading, const struct span *arguments,
+                                  size_t *count, struct buffer *reason) {
+    const struct span option = SPAN_LITERAL("search-default-dialect");
+    const struct span *end = arguments + *count;
+    const struct span *value = nullptr;
+    for (const struct span *at = arguments; at < end; at++) {
+        if (!span_is(*at, "DEFAULT_DIALECT")) {
+            continue;
+        }
+        if (++at == end) {
+            buffer_append_string(reason, "DEFAULT_DIALECT needs a value");
+            return false;
+        }
+        value = at;
+        *count -= 2;
+    }
+    return value == nullptr || config_find(loading->config, option)->is_given ||
+           loading_words(loading, (struct span[]){option, *value}, 2, reason);
+}
+
 bool loading_module(struct loading *loading, const struct span *arguments, size_t count,
                     struct buffer *reason) {
     if (count == 0) {
@@ -89,9 +113,16 @@ bool loading_module(struct loading *loading, const struct span *arguments, size_
         buffer_append_string(reason, LDAP_REFUSAL);
         return false;
     }
+    size_t ignored_count = count - 1;
+    if (strcmp(module, "redisearch") == 0 &&
+        !load_search_arguments(loading, arguments + 1, &ignored_count, reason)) {
+        return false;
+    }
     loading_note(loading, "The module", span_of_string(module),
-                 count > 1 ? "is not loaded, and its arguments are ignored: " NOT_LOADED
-                           : "is not loaded: " NOT_LOADED);
+                 ignored_count == 0 ? "is not loaded: " NOT_LOADED
+                 : ignored_count == count - 1
+                     ? "is not loaded, and its arguments are ignored: " NOT_LOADED
+                     : "is not loaded, and only its argument DEFAULT_DIALECT applies: " NOT_LOADED);
     return true;
 }
 

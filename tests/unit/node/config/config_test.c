@@ -167,6 +167,27 @@ START_TEST(a_rewrite_of_a_new_file_pins_no_default) {
 }
 END_TEST
 
+START_TEST(the_search_module_sets_the_dialect_unless_the_option_does) {
+    file_write("a.conf", "loadmodule /lib/redisearch.so TIMEOUT 5 default_dialect 2\n");
+    ck_assert_int_eq(STARTS("a.conf"), CONFIG_REQUEST_RUN);
+    GETS("search-default-dialect=2;", "search-*");
+    ck_assert(SETS("search-default-dialect", "1"));
+    ck_assert(config_rewrite(config, &error));
+    config_free(config);
+    config = config_new(&options, server_command_families, server_command_families_count);
+    ck_assert_int_eq(STARTS("a.conf", "--loadmodule", "redisearch.so", "DEFAULT_DIALECT", "3"),
+                     CONFIG_REQUEST_RUN);
+    GETS("search-default-dialect=1;", "search-*");
+}
+END_TEST
+
+START_TEST(an_invalid_dialect_is_refused) {
+    ck_assert(!loads("loadmodule redisearch.so DEFAULT_DIALECT 5\n"));
+    ck_assert(!loads("loadmodule redisearch.so DEFAULT_DIALECT\n"));
+    ck_assert(!loads("search-default-dialect 0\n"));
+}
+END_TEST
+
 START_TEST(a_percentage_of_maxmemory_is_shown_as_bytes_and_rewritten_as_it_was_given) {
     struct buffer file = BUFFER_EMPTY;
     buffer_format(&file, "dir \"%s\"\nmaxmemory 75%%\n", directory);
@@ -1404,6 +1425,8 @@ int main(void) {
     const TTest *tests[] = {
         every_default_reads_back_as_itself,
         a_rewrite_of_a_new_file_pins_no_default,
+        the_search_module_sets_the_dialect_unless_the_option_does,
+        an_invalid_dialect_is_refused,
         a_percentage_of_maxmemory_is_shown_as_bytes_and_rewritten_as_it_was_given,
         values_with_quotes_comments_and_any_case_reach_their_fields,
         a_bad_line_is_refused_with_file_line_and_reason,
