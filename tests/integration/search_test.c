@@ -54,7 +54,7 @@ START_TEST(replies_have_the_shapes_of_redisearch) {
     EXPECT(client, ":1", "HSET d:1 t running");
     EXPECT(client, ":2", "HSET d:3 n 2.50 t runs,far");
     EXPECT(client, "[:4 d:3 [n 2.50 t runs,far]]", "FT.SEARCH i * SORTBY n DESC LIMIT 0 1");
-    EXPECT(client, "[:2 d:3 [n 2.5] d:1 [n 1 y x]]",
+    EXPECT(client, "[:2 d:3 [n 2.50] d:1 [n 1 y x]]",
            "FT.SEARCH i run SORTBY n DESC RETURN 5 x AS y none n");
     EXPECT(client, "[:2 d:1 d:3]", "FT.SEARCH i run NOCONTENT");
     EXPECT(client, "[:0]", "FT.SEARCH i run VERBATIM");
@@ -91,6 +91,74 @@ START_TEST(replies_have_the_shapes_of_redisearch) {
            "FT.SEARCH i @g:{g2} RETURN 1 g");
     EXPECT_PART(client, "+results [{+id d:1 +score ", "FT.SEARCH i run NOCONTENT WITHSCORES");
     EXPECT_PART(client, "+type +NUMERIC +flags [+SORTABLE +UNF]}", "FT.INFO i");
+    rig_stop(&rig);
+}
+END_TEST
+
+START_TEST(results_have_the_stored_numbers) {
+    struct rig rig = rig_start(_i, NULL);
+    redisContext *client = rig.client;
+    static const char *const stored[] = {"2.5",
+                                         "2.50",
+                                         "007",
+                                         "1e3",
+                                         "-0",
+                                         "+inf",
+                                         "0.000001",
+                                         "-12",
+                                         "0.1234567890123",
+                                         "9007199254740993",
+                                         "1800000000.654321",
+                                         "1234567890123456789"};
+    char command[128];
+    char expected[128];
+    for (size_t i = 0; i < UNIT_COUNT(stored); i++) {
+        snprintf(command, sizeof(command), "HSET d:1 n %s", stored[i]);
+        EXPECT(client, i == 0 ? ":1" : ":0", command);
+        snprintf(expected, sizeof(expected), "[:1 d:1 [n %s]]", stored[i]);
+        EXPECT(client, expected, "FT.SEARCH i * SORTBY n RETURN 1 n");
+        snprintf(expected, sizeof(expected), "[:1 [n %s]]", stored[i]);
+        EXPECT(client, expected, "FT.AGGREGATE i * LOAD 1 n");
+        EXPECT(client, expected, "FT.AGGREGATE i * SORTBY 1 @n LOAD *");
+    }
+    EXPECT(client, ":1", "HSET d:2 n 1234567890123456788");
+    EXPECT(client, ":1", "HSET d:3 n 9.12345678901234");
+    EXPECT(client, ":1", "HSET d:4 n 9.123456789012340");
+    EXPECT(client,
+           "[:3 [n 9.12345678901234 c 2] [n 1234567890123456788 c 1] [n 1234567890123456789 c 1]]",
+           "FT.AGGREGATE i * GROUPBY 1 @n REDUCE COUNT 0 AS c SORTBY 1 @n");
+    EXPECT(client, "[:1 [d 3 m 9.12345678901234]]",
+           "FT.AGGREGATE i * GROUPBY 0 REDUCE COUNT_DISTINCT 1 @n AS d REDUCE MIN 1 @n AS m");
+    EXPECT(client, "[:4 [n 9.12345678901234] [n 9.123456789012340]]",
+           "FT.AGGREGATE i * SORTBY 1 @n MAX 2");
+
+    EXPECT(client, "+OK", "FT.CREATE j ON JSON SCHEMA $.a AS a NUMERIC $.b AS b NUMERIC");
+    EXPECT(client, "+OK",
+           "JSON.SET j:1 $ {\"a\":[null,1234567890123456789,1],\"b\":1800000000.654321}");
+    EXPECT(client, "[:1 j:1 [a 1234567890123456789 b 1800000000.654321]]",
+           "FT.SEARCH j * RETURN 2 a b");
+    EXPECT(client, "[:1 [a 1234567890123456789 b 1800000000.654321]]",
+           "FT.AGGREGATE j * LOAD 2 a b");
+    EXPECT(client, "-Property `c` not loaded nor in schema",
+           "FT.AGGREGATE j * LOAD * FILTER @c!=1");
+    EXPECT(client, "-Property `c` not loaded nor in schema",
+           "FT.AGGREGATE j * LOAD 1 c GROUPBY 1 @c");
+    rig_stop(&rig);
+}
+END_TEST
+
+START_TEST(default_dialect_applies_without_dialect) {
+    struct rig rig = rig_start(_i, NULL);
+    redisContext *client = rig.client;
+    fill(client, 3, 1);
+    EXPECT(client, "[:3]", "FT.SEARCH i -@g:{g0}@n:[1,1] LIMIT 0 0");
+    EXPECT(client, "[:1]", "FT.SEARCH i -@g:{g0}@n:[1,1] LIMIT 0 0 PARAMS 2 a b");
+    EXPECT(client, "[:3]", "FT.SEARCH i -@g:{g0}@n:[1,1] LIMIT 0 0 PARAMS 2 a b DIALECT 1");
+    EXPECT(client, "+OK", "CONFIG SET search-default-dialect 2");
+    EXPECT(client, "[:1]", "FT.AGGREGATE i -@g:{g0}@n:[1,1] LIMIT 0 0");
+    EXPECT(client, "[:3]", "FT.SEARCH i -@g:{g0}@n:[1,1] LIMIT 0 0 DIALECT 1");
+    /* An entry node of 0.5.0 sends no dialect, and uses 1. */
+    EXPECT_PART(client, "need DIALECT 2", "FT.SEARCH i @n>1 _PART x");
     rig_stop(&rig);
 }
 END_TEST
@@ -238,6 +306,8 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         replies_have_the_shapes_of_redisearch,
+        results_have_the_stored_numbers,
+        default_dialect_applies_without_dialect,
         long_search_is_one_command_and_runs_at_once_in_a_transaction,
         user_finds_only_the_keys_that_its_selector_for_the_command_may_read,
         values_on_disk_are_fetched_ahead_and_stay_cold,

@@ -47,7 +47,7 @@ static struct row *copy_row(struct ordering *ordering, const struct row *row) {
     const uint32_t count = ordering->columns_count;
     size_t bytes = sizeof(*row) + count * sizeof(*row->values) + row->label.length;
     for (uint32_t i = 0; i < count; i++) {
-        bytes += row->values[i].type == PROPERTY_TEXT ? row->values[i].text.length : 0;
+        bytes += row->values[i].text.length;
     }
     struct row *copy = memory_alloc(bytes);
     struct property *values = (void *)(copy + 1);
@@ -55,9 +55,7 @@ static struct row *copy_row(struct ordering *ordering, const struct row *row) {
     *copy = (struct row){.label = copy_text(&place, row->label), .values = values};
     for (uint32_t i = 0; i < count; i++) {
         values[i] = row->values[i];
-        if (values[i].type == PROPERTY_TEXT) {
-            values[i].text = copy_text(&place, values[i].text);
-        }
+        values[i].text = copy_text(&place, values[i].text);
     }
     ordering->bytes += memory_block_bytes(copy);
     return copy;

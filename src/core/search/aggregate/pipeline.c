@@ -238,7 +238,8 @@ static void reply_row(struct pipeline *pipeline, const struct columns *columns,
         } else if (is_group ||
                    (row->values[i].type != PROPERTY_NULL && columns->names[i].length != 0)) {
             reply_bulk(reply, columns->names[i]);
-            property_reply(reply, &row->values[i]);
+            (columns->are_computed[i] ? property_reply : property_reply_exact)(reply,
+                                                                               &row->values[i]);
             count++;
         }
     }

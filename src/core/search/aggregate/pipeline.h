@@ -16,12 +16,20 @@
 
 struct pipeline;
 
+/* When a NUMERIC field's stored text must come with its double. */
+enum number_form : uint8_t {
+    NUMBER_COMPUTED, /* never */
+    NUMBER_GROUPED,  /* if it is an integer that the double cannot tell from others */
+    NUMBER_SHOWN,    /* if it is not the double's spelling */
+};
+
 /* A value that the pipeline needs from each match. */
 struct pipeline_input {
     /* Without "@": a field's name, a distance's alias, "__key", a hash field or a JSON path. */
     struct span source;
     bool is_all; /* LOAD *: the value is the text that pipeline_pack_field() makes of all fields */
     bool is_sort_text; /* of a SORTABLE field, as the index has it: usually case folded */
+    enum number_form number_form;
 };
 
 enum pipeline_parsing { PIPELINE_PARSED, PIPELINE_NO_STEP, PIPELINE_INVALID };

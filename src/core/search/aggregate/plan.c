@@ -48,7 +48,8 @@ void plan_clear(struct plan *plan) {
         }
         memory_free(stage->grouping.reducers);
         memory_free(stage->columns->names);
-        stage->columns->names = NULL; /* The next stage may share the columns. */
+        memory_free(stage->columns->are_computed);
+        *stage->columns = (struct columns){}; /* The next stage may share the columns. */
     }
     void *const *blocks = (void *)plan->allocations.bytes;
     for (size_t i = 0; i < plan->allocations.length / sizeof(*blocks); i++) {
@@ -155,6 +156,7 @@ static bool skip_limit(struct arguments *rest) {
 struct resolver {
     struct plan *plan;
     const struct index_definition *definition;
+    struct span distance; /* its name, or empty */
     struct buffer *error;
     struct columns *columns;  /* of the rows after the steps so far */
     struct stage_plan *stage; /* the last one */
@@ -173,12 +175,15 @@ static bool find_name(const struct columns *columns, struct span name, uint32_t 
     return false;
 }
 
-static bool add_column(struct resolver *resolver, struct span name) {
+static bool add_column(struct resolver *resolver, struct span name, bool is_computed) {
     struct columns *columns = resolver->columns;
     if (columns->count == PLAN_COLUMNS_MAX) {
         return syntax_error(resolver->error, "A row has more than %d properties", PLAN_COLUMNS_MAX);
     }
     columns->names = memory_realloc(columns->names, (columns->count + 1) * sizeof(name));
+    columns->are_computed =
+        memory_realloc(columns->are_computed, (columns->count + 1) * sizeof(bool));
+    columns->are_computed[columns->count] = is_computed;
     columns->names[columns->count++] = keep(resolver->plan, name);
     return true;
 }
@@ -190,7 +195,16 @@ static bool add_input(struct resolver *resolver, struct span name, struct pipeli
     plan->inputs = memory_realloc(plan->inputs, (column + 1) * sizeof(input));
     input.source = keep(plan, input.source);
     plan->inputs[column] = input;
-    return add_column(resolver, name);
+    return add_column(resolver, name, span_equal(input.source, resolver->distance));
+}
+
+/* Whether a document can have a value for this source. A hash can have any field, but a JSON
+ * document has only the index's fields and paths. */
+static bool may_have_value(const struct resolver *resolver, struct span source) {
+    return !resolver->definition->is_on_json ||
+           index_definition_field(resolver->definition, source) != nullptr ||
+           span_starts_with(source, span_of_string("$")) ||
+           span_equal(source, span_of_string("__key")) || span_equal(source, resolver->distance);
 }
 
 /* Finds a column. A field of the index is loaded when a step first names it. As in RediSearch, a
@@ -198,11 +212,14 @@ static bool add_input(struct resolver *resolver, struct span name, struct pipeli
 static bool find_column(void *context, struct span name, uint32_t *column, struct buffer *error) {
     struct resolver *resolver = context;
     name = without_at_sign(name);
-    if (name.length != 0 && find_name(resolver->columns, name, column)) {
+    const bool is_loaded = name.length != 0 && find_name(resolver->columns, name, column);
+    if (is_loaded && (resolver->is_grouped ||
+                      may_have_value(resolver, resolver->plan->inputs[*column].source))) {
         return true;
     }
     const struct index_field *field = index_definition_field(resolver->definition, name);
-    if (name.length != 0 && !resolver->is_grouped && (resolver->loads_all || field != NULL)) {
+    if (!is_loaded && name.length != 0 && !resolver->is_grouped &&
+        (resolver->loads_all ? may_have_value(resolver, name) : field != NULL)) {
         const bool is_sort_text = !resolver->loads_all && !resolver->definition->is_on_json &&
                                   field->is_sortable && field->type != INDEX_NUMERIC;
         return add_input(resolver, name,
@@ -330,8 +347,36 @@ static bool resolve_reducer(struct resolver *resolver, struct arguments *rest,
            find_column(resolver, list.at[0], &reducer->column, resolver->error);
 }
 
+/* Whether a column of the groups has computed values. `source` has the grouped columns. */
+static bool has_computed_values(const struct grouping_plan *grouping, const struct columns *source,
+                                size_t column) {
+    if (column < grouping->keys_count) {
+        return source->are_computed[grouping->keys[column]];
+    }
+    const struct reducer *reducer = &grouping->reducers[column - grouping->keys_count];
+    const bool selects = reducer->kind == REDUCER_MIN || reducer->kind == REDUCER_MAX ||
+                         reducer->kind == REDUCER_QUANTILE;
+    return !selects || source->are_computed[reducer->column];
+}
+
+/* Marks the inputs whose values the first grouping tells apart. */
+static void mark_grouped_inputs(struct plan *plan, const struct grouping_plan *grouping) {
+    for (uint32_t i = 0; i < grouping->keys_count; i++) {
+        plan->inputs[grouping->keys[i]].number_form = NUMBER_GROUPED;
+    }
+    for (uint32_t i = 0; i < grouping->reducers_count; i++) {
+        if (grouping->reducers[i].kind == REDUCER_COUNT_DISTINCT) {
+            plan->inputs[grouping->reducers[i].column].number_form = NUMBER_GROUPED;
+        }
+    }
+}
+
 /* Makes the groups' columns the current ones, in a new stage. */
 static bool name_groups(struct resolver *resolver, const struct span *names, size_t count) {
+    const struct stage_plan *grouped = resolver->stage;
+    if (!resolver->is_grouped) {
+        mark_grouped_inputs(resolver->plan, &grouped->grouping);
+    }
     resolver->columns = allocate(resolver->plan, sizeof(*resolver->columns));
     resolver->is_grouped = true;
     resolver->sorted = NULL;
@@ -343,7 +388,8 @@ static bool name_groups(struct resolver *resolver, const struct span *names, siz
                                 "Property `%.*s` is empty or specified more than once",
                                 SYNTAX_SHOWN(names[i]));
         }
-        if (!add_column(resolver, names[i])) {
+        if (!add_column(resolver, names[i],
+                        has_computed_values(&grouped->grouping, grouped->columns, i))) {
             return false;
         }
     }
@@ -482,6 +528,7 @@ bool plan_resolve(struct plan *plan, const struct index_definition *definition,
                   const struct vector_clause *vector, struct buffer *error) {
     struct resolver resolver = {.plan = plan,
                                 .definition = definition,
+                                .distance = vector->alias,
                                 .error = error,
                                 .columns = allocate(plan, sizeof(struct columns))};
     begin_stage(&resolver);
@@ -490,6 +537,9 @@ bool plan_resolve(struct plan *plan, const struct index_definition *definition,
     }
     if (plan->args_count != 0 && !resolve_steps(&resolver)) {
         return false;
+    }
+    for (uint32_t i = 0; !resolver.is_grouped && i < resolver.columns->count; i++) {
+        plan->inputs[i].number_form = NUMBER_SHOWN;
     }
     /* Without SORTBY, the nearest neighbors come first. Their distance is the first column. */
     struct ordering_plan *first = &plan->stages[0]->ordering;

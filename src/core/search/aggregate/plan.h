@@ -55,6 +55,7 @@ struct ordering_plan {
 
 struct columns {
     struct span *names; /* empty for LOAD *, and for a column that a later LOAD has replaced */
+    bool *are_computed; /* the values are distances or sums, for example, and not the documents' */
     uint32_t count;
 };
 

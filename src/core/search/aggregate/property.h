@@ -10,7 +10,7 @@ enum property_type { PROPERTY_NULL, PROPERTY_NUMBER, PROPERTY_TEXT };
 struct property {
     enum property_type type;
     double number;
-    struct span text;
+    struct span text; /* for a number: its stored text, or empty */
 };
 
 static inline struct property property_of_number(double number) {
@@ -26,12 +26,15 @@ bool property_number(const struct property *property, double *number);
 /* A total order: null, NaN, the other numbers, and then texts by their bytes. */
 int property_compare(const struct property *one, const struct property *other);
 
-/* Appends a form that is equal for equal values. */
+/* Appends a form that is equal for equal values with equal texts. Only nodes of FEATURES_NUMBERS
+ * can read that of a number with a text. */
 void property_write(struct buffer *bytes, const struct property *property);
 /* Takes such a form from the front. Returns false if it is invalid. */
 bool property_read(struct span *rest, struct property *property);
 
 /* Writes a bulk string or a null. A fraction has at most 12 digits, as in RediSearch. */
 void property_reply(struct reply *reply, const struct property *property);
+/* The same for a value of a document, which is not rounded. */
+void property_reply_exact(struct reply *reply, const struct property *property);
 
 #endif

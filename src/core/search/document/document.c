@@ -2,6 +2,7 @@
 
 #include "base/numbers.h"
 #include "core/search/document/json_fields.h"
+#include "core/search/document/stored_number.h"
 #include "core/store/cold/cold.h"
 #include "core/store/cold/cold_codec.h"
 #include "core/store/hash/expiring_value.h"
@@ -131,6 +132,7 @@ static bool read_hash_field(struct document *document, const struct index_field 
         return are_finite(buffer_span(items));
     }
     if (field->type == INDEX_NUMERIC) {
+        document->values.first_number = timed.value;
         return number_parse_double(timed.value, (void *)buffer_reserve(items, sizeof(double)));
     }
     buffer_append(items, &timed.value, sizeof(timed.value));
@@ -154,6 +156,19 @@ int64_t document_fields_due_ms(struct document *document,
     return due_ms;
 }
 
+bool document_has_plain_numbers(struct document *document,
+                                const struct index_definition *definition) {
+    bool is_plain = !is_json(document);
+    for (uint32_t i = 0; i < definition->fields_count && is_plain; i++) {
+        const struct index_field *field = &definition->fields[i];
+        struct timed_value timed;
+        is_plain = field->type != INDEX_NUMERIC ||
+                   !find_hash_field(document, field->identifier, &timed) ||
+                   stored_number_is_plain(timed.value);
+    }
+    return is_plain;
+}
+
 /* ---- both types ---- */
 
 bool document_read(struct document *document, const struct index_field *field,
@@ -175,6 +190,7 @@ bool document_read(struct document *document, const struct index_field *field,
         values->vectors = items;
     } else if (field->type == INDEX_NUMERIC) {
         values->numbers = items;
+        values->first_number = list->first_number;
     } else {
         values->texts = items;
     }

@@ -26,7 +26,8 @@ struct field_values {
     size_t count;             /* 0: the document lacks the field */
     const struct span *texts; /* TAG and TEXT */
     const double *numbers;
-    const float *vectors; /* count times the field's dimensions */
+    struct span first_number; /* the stored text of numbers[0] */
+    const float *vectors;     /* count times the field's dimensions */
 };
 
 struct document *document_new(void);
@@ -55,6 +56,10 @@ void document_explain(struct document *document, const struct index_field *field
  * this document, or ENTRY_NO_EXPIRY. The key's own expiration time is not included. */
 int64_t document_fields_due_ms(struct document *document,
                                const struct index_definition *definition);
+
+/* Whether all NUMERIC fields of a hash are plain (stored_number.h). False for a JSON value. */
+bool document_has_plain_numbers(struct document *document,
+                                const struct index_definition *definition);
 
 /* Appends a hash field, or the first match of `path` in a JSON value, as results show it. With
  * `shows_all_matches`, appends a JSON array of all matches. Returns false if there is none.

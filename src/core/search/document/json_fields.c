@@ -117,6 +117,7 @@ static bool add_scalar(struct value_list *list, const struct json_value *value,
     if (value->kind == JSON_NUMBER && type == INDEX_NUMERIC) {
         const double number = json_number_read(value->content).real;
         buffer_append(&list->items, &number, sizeof(number));
+        list->first_number = list->count == 0 ? value->content : list->first_number;
     } else if (is_boolean ? type == INDEX_TAG
                           : value->kind == JSON_STRING && type != INDEX_NUMERIC) {
         const struct span text = is_boolean ? json_word(value->kind) : take_string(list, value);

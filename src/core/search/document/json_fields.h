@@ -10,6 +10,7 @@
 /* The values of one field. Both buffers are reused from field to field. */
 struct value_list {
     size_t count;
+    struct span first_number; /* as the document has it */
     /* These explain why a value does not suit its field. */
     bool is_too_costly;    /* the path needs too much work */
     size_t wrong_elements; /* the length of a vector that is too short or too long, or 0 */

@@ -1,5 +1,7 @@
 #include "core/search/run/row_reader.h"
 
+#include "core/search/document/stored_number.h"
+
 /* Estimates, in the units of core/search/index/search_index.h. */
 #define OPEN_WORK 50
 #define DECODE_WORK 300
@@ -107,6 +109,42 @@ static struct property read_number(struct row_reader *reader, uint16_t field) {
                : (struct property){0};
 }
 
+/* Returns the stored text of a field's first number if its form needs that, or an empty text. Most
+ * documents need not be opened for it. */
+static struct span read_number_text(struct row_reader *reader,
+                                    const struct value_selector *selector, double number) {
+    /* JSON has one spelling for each double, and only large integers are not doubles. */
+    const bool shows_spelling =
+        selector->number_form == NUMBER_SHOWN && !reader->request->definition->is_on_json;
+    const bool may_differ =
+        shows_spelling
+            ? !search_row_has_plain_numbers(reader->source.index, reader->row)
+            : selector->number_form != NUMBER_COMPUTED && stored_number_is_ambiguous(number);
+    struct field_values values;
+    if (!may_differ || !read_field(reader, selector->field, &values)) {
+        return (struct span){};
+    }
+    charge_text(reader, values.first_number.length + values.count * sizeof(double));
+    return shows_spelling || stored_number_is_rounded(values.first_number, number)
+               ? values.first_number
+               : (struct span){};
+}
+
+/* Returns a number for the pipeline, which computes with it, or its text for FT.SEARCH. */
+static struct property read_selected_number(struct row_reader *reader,
+                                            const struct value_selector *selector) {
+    struct property value = read_number(reader, selector->field);
+    if (value.type == PROPERTY_NULL) {
+        return value;
+    }
+    value.text = read_number_text(reader, selector, value.number);
+    if (reader->request->pipeline != nullptr) {
+        return value;
+    }
+    return property_of_text(
+        value.text.length != 0 ? value.text : stored_number_spell(reader->spelling, value.number));
+}
+
 static struct property read_sort_text(const struct row_reader *reader, uint16_t field) {
     struct span text;
     return search_row_sort_text(reader->source.index, reader->row, field, &text)
@@ -172,7 +210,7 @@ static struct property read_selected(struct row_reader *reader,
     case SELECT_DISTANCE:
         return property_of_number(rank->distance);
     case SELECT_NUMBER:
-        return read_number(reader, selector->field);
+        return read_selected_number(reader, selector);
     case SELECT_SORT_TEXT:
         return read_sort_text(reader, selector->field);
     case SELECT_VALUE:

@@ -41,6 +41,7 @@ struct row_reader {
     struct buffer sort_text;
     struct buffer text;
     struct buffer content;
+    char spelling[NUMBER_DOUBLE_TEXT_BYTES_MAX];
 };
 
 void row_reader_free(struct row_reader *reader);

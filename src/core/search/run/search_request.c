@@ -1,5 +1,6 @@
 #include "core/search/run/search_request.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 
 #include <stdlib.h>
@@ -7,7 +8,7 @@
 #define OPTIONS_AT 3
 #define DEFAULT_LIMIT 10
 #define DIALECT_ALL_MATCHES 3
-#define DIALECT_MAX 4
+#define DIALECT_WITH_PARAMS 2U
 /* An error shows this much of an argument. */
 #define SHOWN_BYTES_MAX 128
 
@@ -20,6 +21,8 @@ struct options {
     struct buffer *error;
 
     struct query_source source;
+    bool has_dialect;
+    bool is_for_old_node;
     const struct span *returned; /* the arguments of RETURN; or NULL */
     uint32_t returned_count;
     const struct span *sorted_by; /* or NULL */
@@ -112,10 +115,11 @@ static bool parse_dialect(struct options *options) {
     if (args_left(options) == 0) {
         return fail(options, "Need an argument for DIALECT");
     }
-    if (!take_number(options, &dialect) || dialect == 0 || dialect > DIALECT_MAX) {
+    if (!take_number(options, &dialect) || dialect == 0 || dialect > SEARCH_DIALECT_MAX) {
         return fail(options, "DIALECT requires a non negative integer >=1 and <= 4");
     }
     options->source.dialect = (unsigned)dialect;
+    options->has_dialect = true;
     return true;
 }
 
@@ -272,6 +276,52 @@ static bool parse_option(struct options *options) {
     return false;
 }
 
+/* Parses all options into the request, and chooses the dialect. This needs no definition. */
+static bool parse_options(struct options *options, const struct search_arguments *arguments) {
+    ASSERT(arguments->args_count >= OPTIONS_AT);
+    options->args = arguments->args;
+    options->args_count = arguments->args_count;
+    options->at = OPTIONS_AT;
+    options->source = (struct query_source){.text = arguments->args[OPTIONS_AT - 1], .dialect = 1};
+    options->request->pipeline = arguments->kind == SEARCH_AGGREGATE ? pipeline_new() : nullptr;
+    while (args_left(options) != 0) {
+        if (!parse_option(options)) {
+            return false;
+        }
+    }
+    /* This rule covers vector clauses too, because a vector is always a parameter. */
+    if (!options->has_dialect && arguments->default_dialect != 0) {
+        const unsigned least = options->source.parameters != nullptr ? DIALECT_WITH_PARAMS : 1;
+        options->source.dialect = LARGER(arguments->default_dialect, least);
+    }
+    return true;
+}
+
+struct dialect_suffix search_request_dialect_suffix(const char *command, const struct span *args,
+                                                    uint32_t args_count,
+                                                    const struct store_options *settings) {
+    static const char digits[SEARCH_DIALECT_MAX + 2] = "01234";
+    const bool is_aggregate = strcmp(command, "ft.aggregate") == 0;
+    if ((!is_aggregate && strcmp(command, "ft.search") != 0) || args_count < OPTIONS_AT) {
+        return (struct dialect_suffix){};
+    }
+    const struct search_arguments arguments = {
+        .kind = is_aggregate ? SEARCH_AGGREGATE : SEARCH_DOCUMENTS,
+        .args = args,
+        .args_count = args_count,
+        .default_dialect = (unsigned)settings->search_default_dialect};
+    struct search_request request = {};
+    struct buffer error = BUFFER_EMPTY;
+    struct options options = {.request = &request, .error = &error};
+    /* An incomplete option would take the suffix for its own arguments. */
+    const bool is_needed = parse_options(&options, &arguments) && !options.has_dialect;
+    pipeline_free(request.pipeline);
+    buffer_free(&error);
+    return (struct dialect_suffix){
+        .args = {span_of_string("DIALECT"), span_of(&digits[options.source.dialect], 1)},
+        .count = is_needed ? 2 : 0};
+}
+
 /* ---- selectors ---- */
 
 static bool is_distance(const struct search_request *request, struct span name) {
@@ -346,6 +396,7 @@ static void add_returned(struct options *options, struct span source, struct spa
     }
     request->selectors[at] = select_by_name(request, source);
     request->selectors[at].name = name;
+    request->selectors[at].number_form = NUMBER_SHOWN;
 }
 
 static bool select_returned(struct options *options) {
@@ -463,17 +514,14 @@ static bool plan_aggregate(const struct options *options) {
         if (inputs[i].is_sort_text) {
             request->selectors[i].kind = SELECT_SORT_TEXT;
         }
+        request->selectors[i].number_form =
+            options->is_for_old_node ? NUMBER_COMPUTED : inputs[i].number_form;
     }
     return true;
 }
 
-static bool parse(struct options *options) {
+static bool plan(struct options *options) {
     struct search_request *request = options->request;
-    while (args_left(options) != 0) {
-        if (!parse_option(options)) {
-            return false;
-        }
-    }
     struct analyzer *analyzer = analyzer_new();
     request->query = query_parse(&options->source, request->definition, analyzer, options->error);
     analyzer_free(analyzer);
@@ -491,24 +539,16 @@ static bool parse(struct options *options) {
 struct search_request *search_request_parse(const struct search_arguments *arguments,
                                             struct index_definition *definition,
                                             struct buffer *error) {
-    ASSERT(arguments->args_count >= OPTIONS_AT);
     struct search_request *request = memory_alloc(sizeof(*request));
     *request = (struct search_request){
         .definition = index_definition_hold(definition),
-        .pipeline = arguments->kind == SEARCH_AGGREGATE ? pipeline_new() : NULL,
         .has_content = true,
         .scorer = SCORER_BM25,
         .limit = DEFAULT_LIMIT,
     };
     struct options options = {
-        .request = request,
-        .args = arguments->args,
-        .args_count = arguments->args_count,
-        .at = OPTIONS_AT,
-        .error = error,
-        .source = {.text = arguments->args[OPTIONS_AT - 1], .dialect = 1},
-    };
-    if (!parse(&options)) {
+        .request = request, .error = error, .is_for_old_node = arguments->is_for_old_node};
+    if (!parse_options(&options, arguments) || !plan(&options)) {
         search_request_free(request);
         return NULL;
     }

@@ -7,6 +7,7 @@
 #include "core/search/aggregate/pipeline.h"
 #include "core/search/index/matcher.h"
 #include "core/search/run/hits.h"
+#include "core/store/store_options.h"
 
 /* The highest offset and count of LIMIT, as in RediSearch. */
 #define SEARCH_RESULTS_MAX 1000000
@@ -32,6 +33,7 @@ struct value_selector {
     const struct json_path *path;
     struct json_path *own_path; /* or NULL */
     uint16_t field;             /* SELECT_NUMBER and SELECT_SORT_TEXT */
+    enum number_form number_form;
 };
 
 struct search_request {
@@ -65,6 +67,10 @@ struct search_arguments {
     enum search_kind kind;
     const struct span *args; /* from the command's name on, with at least the index and the query */
     uint32_t args_count;
+    /* search-default-dialect, or 0 for a question between nodes. Such a question lacks DIALECT only
+     * if its entry node runs 0.5.0, and so uses dialect 1. */
+    unsigned default_dialect;
+    bool is_for_old_node; /* the entry node may be below FEATURES_NUMBERS */
 };
 
 /* Returns NULL if the arguments are invalid, and then appends the text of an error reply. */
@@ -72,6 +78,17 @@ struct search_request *search_request_parse(const struct search_arguments *argum
                                             struct index_definition *definition,
                                             struct buffer *error);
 void search_request_free(struct search_request *request);
+
+/* The arguments that an entry node appends to a search, so that all nodes use its dialect. */
+struct dialect_suffix {
+    struct span args[2];
+    uint32_t count; /* 0 if the search has DIALECT, or if its options are invalid */
+};
+
+/* `command` is the full name of any command, and `args` begin with its name. */
+struct dialect_suffix search_request_dialect_suffix(const char *command, const struct span *args,
+                                                    uint32_t args_count,
+                                                    const struct store_options *settings);
 
 static inline bool search_request_is_knn(const struct search_request *request) {
     return request->query->vector.kind == VECTOR_CLAUSE_KNN;
