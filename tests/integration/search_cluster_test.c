@@ -99,6 +99,24 @@ static void check_results(const struct world *world) {
     ck_assert(strstr(node_ask(&world->nodes[SECOND], "FT.INFO items").bytes, "num_docs :60 "));
 }
 
+/* The entry node's default applies on all shards, and also if only one shard is asked. */
+static void check_dialect(const struct world *world) {
+    const struct server *entry = &world->nodes[FIRST];
+    const char *search = "FT.SEARCH items -@color:{c1}@color:{c2} LIMIT 0 0";
+    expect_prefix(node_ask(entry, "CONFIG SET search-default-dialect 2"), "+OK");
+    expect_prefix(node_ask(entry, search), "[:15]");
+    expect_prefix(ask_standalone(entry, search), "[:15]");
+    expect_prefix(node_ask(&world->nodes[SECOND], search), "[:60]");
+    expect_prefix(node_ask(entry, "FT.SEARCH items * RETURN 2"), "-Bad arguments for RETURN");
+    redisContext *client = standalone_connect(entry);
+    EXPECT(client, "+OK", "SELECT 2");
+    EXPECT(client, "+OK", "FT.CREATE alone SCHEMA n NUMERIC");
+    EXPECT(client, "[:0]", "FT.SEARCH alone @n>1");
+    EXPECT(client, "+OK", "FT.DROPINDEX alone");
+    redisFree(client);
+    expect_prefix(node_ask(entry, "CONFIG SET search-default-dialect 1"), "+OK");
+}
+
 /* Each node gets a different definition of one name. All shards must then use the winner's, and
  * not that of the previous round. */
 static void check_concurrent_creates(const struct world *world) {
@@ -277,6 +295,7 @@ START_TEST(a_cluster_answers_like_one_server_through_faults_and_migrations) {
     }
     faces_form(world.nodes, NODES, 3);
     check_results(&world);
+    check_dialect(&world);
     check_concurrent_creates(&world);
     check_transactions(&world);
     check_restricted_user(&world);

@@ -16,6 +16,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/search/run/search_merge.h"
+#include "core/search/run/search_request.h"
 #include "node/forwarding/catalog_words.h"
 #include "node/forwarding/destination.h"
 #include "node/worker/admission/search_reach.h"
@@ -65,6 +66,21 @@ static void end_with_error(struct fanout *fanout, const char *error) {
 
 /* ---- attempts ---- */
 
+/* Returns the merge for a command, whose questions name this node's dialect. */
+static struct search_merge *merge_new(const struct node *node,
+                                      const struct queued_command *command) {
+    const char *name = command->command->full_name;
+    const struct dialect_suffix suffix = search_request_dialect_suffix(
+        name, command->args, command->args_count, node->store_options);
+    struct buffer args = BUFFER_EMPTY;
+    buffer_append(&args, command->args, command->args_count * sizeof(struct span));
+    buffer_append(&args, suffix.args, suffix.count * sizeof(struct span));
+    struct search_merge *merge =
+        search_merge_new(name, (void *)args.bytes, command->args_count + suffix.count);
+    buffer_free(&args);
+    return merge;
+}
+
 /* Plans the first round with the current topology. Returns false if the request has ended. */
 static bool begin(struct fanout *fanout) {
     struct search_fanout *own = own_of(fanout);
@@ -90,7 +106,7 @@ static bool begin(struct fanout *fanout) {
                                                   : ROUND_MERGE;
     own->is_first_round = needs_all;
     if (own->round == ROUND_MERGE) {
-        own->merge = search_merge_new(command.command->full_name, command.args, command.args_count);
+        own->merge = merge_new(node, &command);
     }
     fanout->stage = STAGE_ASK;
     return true;

@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/forwarding/collecting.h"
+#include "core/search/run/search_request.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/replica_reads.h"
@@ -174,9 +175,19 @@ void inlet_add_budget(struct inlet *inlet, size_t bytes) {
 /* Appends a command in the form of a request. Large arguments are not copied. */
 static void add_command(struct inlet *inlet, const struct queued_command *command) {
     struct reply *requests = requests_of(inlet);
-    reply_array(requests, command->args_count);
+    struct dialect_suffix suffix = {};
+    if (command->command != nullptr &&
+        UNLIKELY((command->command->command->rules & RULE_SEARCHES) != 0)) {
+        suffix = search_request_dialect_suffix(command->command->full_name, command->args,
+                                               command->args_count,
+                                               inlet->connection->home->node->store_options);
+    }
+    reply_array(requests, command->args_count + suffix.count);
     for (uint32_t i = 0; i < command->args_count; i++) {
         inlet_add_argument(requests, command, i);
+    }
+    for (uint32_t i = 0; i < suffix.count; i++) {
+        reply_bulk(requests, suffix.args[i]);
     }
 }
 

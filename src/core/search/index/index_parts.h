@@ -47,6 +47,7 @@ struct index_row {
     uint8_t queue : 2;
     uint8_t state : 2;
     bool is_hidden : 1;
+    bool has_plain_numbers : 1; /* document_has_plain_numbers() */
     bool has_expiring_fields;
     uint32_t cells[];
 };

@@ -190,6 +190,10 @@ bool search_row_number(const struct search_index *index, uint32_t row, uint16_t 
     return run.count > 0;
 }
 
+bool search_row_has_plain_numbers(const struct search_index *index, uint32_t row) {
+    return index_row_at(index, row)->has_plain_numbers;
+}
+
 bool search_row_sort_text(const struct search_index *index, uint32_t row, uint16_t field,
                           struct span *text) {
     ASSERT_IN_TESTS(index_shows_row(index, row));

@@ -438,6 +438,8 @@ int64_t indexer_read(struct search_index *index, uint32_t id, const struct index
     index_charge_begin(index);
     rewrite_row(index, id, read_cells(index, id) ? ROW_INDEXED : ROW_UNSUITABLE);
     index_row_at(index, id)->has_expiring_fields = fields_ms != ENTRY_NO_EXPIRY;
+    index_row_at(index, id)->has_plain_numbers =
+        document_has_plain_numbers(document, index->definition);
     index_row_schedule(index, id, due_ms);
     index_charge_end(index);
     document_close(document);

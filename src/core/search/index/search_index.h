@@ -125,6 +125,8 @@ const struct entry *search_row_entry(const struct search_index *index, uint32_t 
 /* Gets the first value of a NUMERIC field. Returns false if there is none. */
 bool search_row_number(const struct search_index *index, uint32_t row, uint16_t field,
                        double *number);
+/* Whether the row's document is a hash that stores the spellings of the row's numbers. */
+bool search_row_has_plain_numbers(const struct search_index *index, uint32_t row);
 /* Gets the sort value of a SORTABLE field of type TAG or TEXT. Returns false if there is none. */
 bool search_row_sort_text(const struct search_index *index, uint32_t row, uint16_t field,
                           struct span *text);

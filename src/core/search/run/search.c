@@ -598,7 +598,12 @@ void search_begin(struct call *call, enum search_kind kind, struct index_definit
     struct search_host *host = call->environment->search_host;
     const bool is_part = call->args_count > 4 && search_is_part(call->args, call->args_count);
     const struct search_arguments arguments = {
-        .kind = kind, .args = call->args, .args_count = call->args_count - (is_part ? 2 : 0)};
+        .kind = kind,
+        .args = call->args,
+        .args_count = call->args_count - (is_part ? 2 : 0),
+        .default_dialect =
+            is_part ? 0 : (unsigned)call->environment->options->search_default_dialect,
+        .is_for_old_node = is_part && host->has_old_nodes};
     struct buffer error = BUFFER_EMPTY;
     struct search_request *request = search_request_parse(&arguments, definition, &error);
     if (request == NULL) {

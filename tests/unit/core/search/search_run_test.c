@@ -80,6 +80,7 @@ struct way {
     int protocol;
     int64_t step_work; /* 0: at once */
     bool is_restricted;
+    bool has_old_nodes;
     size_t memory_max;
     void (*between)(struct call_harness *harness, unsigned runs);
     unsigned runs;          /* a result */
@@ -125,6 +126,7 @@ static struct buffer run_args(struct call_harness *harness, struct way *way,
         host = (struct search_host){
             .work_left = way->step_work != 0 ? way->step_work : SEARCH_WORK_UNLIMITED,
             .may_pause = way->step_work != 0,
+            .has_old_nodes = way->has_old_nodes,
             .may_read_key = way->is_restricted ? is_even : NULL,
             .may_use_prefix = way->is_restricted ? covers_nothing : NULL,
             .state = host.state,
@@ -555,6 +557,23 @@ START_TEST(report_names_the_latest_failure_of_all_shards) {
 }
 END_TEST
 
+START_TEST(shard_sends_stored_numbers_only_if_all_nodes_can_read_them) {
+    const char *aggregate = "FT.AGGREGATE i * LOAD 1 n";
+    struct call_harness shards[SHARDS];
+    for (int i = 0; i < SHARDS; i++) {
+        open_indexed(&shards[i], 1);
+    }
+    change(&shards[1], "HSET d:1 n 2.50");
+    expect_part(run_on_shards(shards, &(struct way){.protocol = 2}, aggregate), "\n2.50\r");
+    struct way beside_old = {.protocol = 2, .has_old_nodes = true};
+    expect_part(run_on_shards(shards, &beside_old, aggregate), "\n2.5\r");
+    expect_part(run_on_shards(shards, &beside_old, "FT.SEARCH i * RETURN 1 n"), "\n2.50\r");
+    for (int i = 0; i < SHARDS; i++) {
+        call_harness_close(&shards[i]);
+    }
+}
+END_TEST
+
 START_TEST(invalid_or_unsupported_option_is_named) {
     static const char *const rows[][2] = {
         {"FT.SEARCH i * LIMIT 0", "-LIMIT requires two arguments"},
@@ -642,6 +661,7 @@ int main(void) {
         search_that_outgrows_the_memory_of_a_reply_is_refused,
         index_is_filled_only_while_memory_is_available,
         report_names_the_latest_failure_of_all_shards,
+        shard_sends_stored_numbers_only_if_all_nodes_can_read_them,
         invalid_or_unsupported_option_is_named,
         merge_survives_damaged_answers_and_notices_another_definition,
     };
