@@ -38,6 +38,7 @@ EFFECTS = {
     "stream-idmp-duration": "idempotent XADD",
     "stream-idmp-maxsize": "idempotent XADD",
     **dict.fromkeys(FILTER_OPTIONS, "new Bloom filters"),
+    "search-default-dialect": "search queries",
     "cluster-require-full-coverage": "CLUSTERDOWN errors",
     "cluster-allow-reads-when-down": "CLUSTERDOWN errors",
     "cluster-allow-pubsubshard-when-down": "CLUSTERDOWN errors",
