@@ -357,3 +357,13 @@ bool expression_accepts(const struct expression *expression, const struct proper
     ASSERT(count == 1);
     return is_true(&stack[0]);
 }
+
+bool expression_uses(const struct expression *expression, uint32_t column) {
+    const struct instruction *at = (const void *)expression->instructions.bytes;
+    for (const struct instruction *end = at + expression_length(expression); at < end; at++) {
+        if ((at->opcode == OP_COLUMN || at->opcode == OP_EXISTS) && at->column == column) {
+            return true;
+        }
+    }
+    return false;
+}

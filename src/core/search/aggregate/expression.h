@@ -27,6 +27,8 @@ struct expression *expression_parse(struct span text, struct column_finder finde
 void expression_free(struct expression *expression);
 
 bool expression_accepts(const struct expression *expression, const struct property *row);
+/* Whether the result can depend on a column. */
+bool expression_uses(const struct expression *expression, uint32_t column);
 /* Returns the number of instructions. */
 size_t expression_length(const struct expression *expression);
 

@@ -89,6 +89,18 @@ void matcher_free(struct matcher *matcher) {
     }
 }
 
+size_t matcher_bytes(const struct matcher *matcher) {
+    size_t bytes = memory_block_bytes(matcher) + matcher->gathering.term.capacity;
+    for (uint32_t i = 0; i < MATCH_SETS_MAX; i++) {
+        const struct row_set *set = &matcher->sets[i].rows;
+        bytes += set->words != nullptr ? memory_block_bytes(set->words) : set->listed.capacity;
+    }
+    if (matcher->terms != nullptr) {
+        bytes += memory_block_bytes(matcher->terms) + matcher->terms->links.capacity;
+    }
+    return bytes;
+}
+
 void matcher_attach(struct matcher *matcher, const struct search_index *index) {
     const bool is_other = matcher->index == NULL || matcher->serial != index->serial;
     if (is_other) {

@@ -18,6 +18,8 @@ struct matcher;
 /* The query and the definition must outlive the matcher. */
 struct matcher *matcher_new(const struct query *query, const struct index_definition *definition);
 void matcher_free(struct matcher *matcher);
+/* Returns the matcher's memory, with the rows that it has gathered. */
+size_t matcher_bytes(const struct matcher *matcher);
 void matcher_attach(struct matcher *matcher, const struct search_index *index);
 
 /* Writes up to `rows_max` matching rows from `*cursor` on, in ascending order, and advances the
