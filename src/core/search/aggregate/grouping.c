@@ -69,12 +69,6 @@ static double deviation_of(const struct reduction *reduction) {
     return variance < 0 ? 0 : sqrt(variance);
 }
 
-/* Maps the order of doubles to that of unsigned integers. */
-static uint64_t ordered_bits(const char *number) {
-    const uint64_t bits = bytes_load_u64(number);
-    return bits >> 63 != 0 ? ~bits : bits | UINT64_C(1) << 63;
-}
-
 /* Returns the number of the nearest rank, by a radix selection in linear time. Each round keeps
  * only the numbers that share one more byte with the result. */
 static double quantile_of(struct buffer *numbers, double quantile) {
@@ -87,7 +81,7 @@ static double quantile_of(struct buffer *numbers, double quantile) {
         size_t counts[UINT8_MAX + 1] = {0};
         const char *end = numbers->bytes + count * sizeof(double);
         for (const char *at = numbers->bytes; at < end; at += sizeof(double)) {
-            counts[(uint8_t)(ordered_bits(at) >> shift)]++;
+            counts[(uint8_t)(ordering_number_bits(at) >> shift)]++;
         }
         unsigned byte = 0;
         while (rank >= counts[byte]) {
@@ -95,7 +89,7 @@ static double quantile_of(struct buffer *numbers, double quantile) {
         }
         count = 0;
         for (const char *at = numbers->bytes; at < end; at += sizeof(double)) {
-            if ((uint8_t)(ordered_bits(at) >> shift) == byte) {
+            if ((uint8_t)(ordering_number_bits(at) >> shift) == byte) {
                 memmove(numbers->bytes + count++ * sizeof(double), at, sizeof(double));
             }
         }
@@ -164,7 +158,7 @@ void grouping_free(struct grouping *grouping) {
 
 size_t grouping_bytes(const struct grouping *grouping) {
     return numbering_bytes(&grouping->labels) + numbering_bytes(&grouping->distinct) +
-           grouping->reductions.capacity + grouping->numbers_bytes;
+           grouping->reductions.capacity + grouping->numbers_bytes + grouping->scratch.capacity;
 }
 
 /* Returns the number of the group with this label, which is created if necessary. */
@@ -242,7 +236,7 @@ static bool read_label(struct grouping *grouping, struct span label) {
     return label.length == 0;
 }
 
-bool grouping_take(struct grouping *grouping, struct row *row) {
+bool grouping_take(struct grouping *grouping, struct row *row, int64_t *work_left) {
     const struct grouping_plan *plan = grouping->plan;
     if (grouping->next == grouping->labels.count) {
         return false;
@@ -252,8 +246,10 @@ bool grouping_take(struct grouping *grouping, struct row *row) {
                         .values = grouping->values};
     read_label(grouping, row->label);
     for (uint32_t i = 0; i < plan->reducers_count; i++) {
-        grouping->values[plan->keys_count + i] = property_of_number(
-            reduction_result(reduction_of(grouping, group, i), &plan->reducers[i]));
+        struct reduction *reduction = reduction_of(grouping, group, i);
+        *work_left -= (int64_t)(reduction->numbers.length / sizeof(double));
+        grouping->values[plan->keys_count + i] =
+            property_of_number(reduction_result(reduction, &plan->reducers[i]));
     }
     return true;
 }

@@ -15,7 +15,7 @@ size_t grouping_bytes(const struct grouping *grouping);
 
 void grouping_add(struct grouping *grouping, const struct property *values);
 /* Takes the next group's row, which is valid until the next call. Returns false at the end. */
-bool grouping_take(struct grouping *grouping, struct row *row);
+bool grouping_take(struct grouping *grouping, struct row *row, int64_t *work_left);
 
 /* On a shard, instead of grouping_take(): appends the next record of the state. Returns false at
  * the end. */

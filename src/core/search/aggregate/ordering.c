@@ -2,6 +2,8 @@
 
 #include "base/memory.h"
 
+#include <math.h>
+
 #define COMPARISON_WORK 5
 
 static struct row **rows_of(const struct ordering *ordering) {
@@ -31,6 +33,48 @@ static bool precedes(const struct ordering_plan *plan, const struct row *one,
         }
     }
     return span_compare(one->label, other->label) < 0;
+}
+
+/* The first byte of a value in a key. A descending order inverts all of them but KEY_NULL. */
+enum key_class : uint8_t { KEY_NAN = 1, KEY_NUMBER, KEY_TEXT, KEY_NULL = UINT8_MAX };
+
+/* Appends a value that is not null. No result is a prefix of another one: a text ends with two zero
+ * bytes, and each zero byte within it is followed by a one. */
+static void write_key_value(const struct property *value, struct buffer *key) {
+    if (value->type == PROPERTY_TEXT) {
+        buffer_append_byte(key, KEY_TEXT);
+        struct span rest = value->text;
+        for (struct span piece; span_take_until(&rest, '\0', &piece);) {
+            buffer_append_span(key, piece);
+            buffer_append(key, "\0\1", 2);
+        }
+        buffer_append_span(key, rest);
+        buffer_append(key, "\0\0", 2);
+    } else if (isnan(value->number)) {
+        buffer_append_byte(key, KEY_NAN);
+    } else {
+        char bytes[sizeof(double)];
+        bytes_store_double(bytes, value->number + 0.0); /* Adding zero turns -0 into 0. */
+        bytes_store_u64(bytes, __builtin_bswap64(ordering_number_bits(bytes)));
+        buffer_append_byte(key, KEY_NUMBER);
+        buffer_append(key, bytes, sizeof(bytes));
+    }
+}
+
+void ordering_write_key(const struct ordering_plan *plan, const struct property *values,
+                        struct buffer *key) {
+    for (uint32_t i = 0; i < plan->keys_count; i++) {
+        const struct property *value = &values[plan->keys[i].column];
+        if (value->type == PROPERTY_NULL) {
+            buffer_append_byte(key, (char)KEY_NULL);
+            continue;
+        }
+        const size_t begin = key->length;
+        write_key_value(value, key);
+        for (size_t at = begin; plan->keys[i].is_descending && at < key->length; at++) {
+            key->bytes[at] = (char)~key->bytes[at];
+        }
+    }
 }
 
 /* Copies a text to *place, and advances that. */

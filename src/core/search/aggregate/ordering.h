@@ -8,6 +8,7 @@
 #ifndef TARN_SEARCH_ORDERING_H
 #define TARN_SEARCH_ORDERING_H
 
+#include "base/bytes.h"
 #include "core/search/aggregate/plan.h"
 
 struct row {
@@ -26,6 +27,16 @@ struct ordering {
 
 /* An ordering starts out zeroed, except for `plan` and `columns_count`. */
 void ordering_free(struct ordering *ordering);
+
+/* Maps the order of stored doubles to that of unsigned integers. */
+static inline uint64_t ordering_number_bits(const char *number) {
+    const uint64_t bits = bytes_load_u64(number);
+    return bits >> 63 != 0 ? ~bits : bits | UINT64_C(1) << 63;
+}
+
+/* Appends a string for a row's sort keys. The byte order of such strings is the plan's order. */
+void ordering_write_key(const struct ordering_plan *plan, const struct property *values,
+                        struct buffer *key);
 
 /* Copies the row if it is among the first ones. */
 void ordering_add(struct ordering *ordering, const struct row *row);

@@ -35,15 +35,20 @@ struct pipeline *pipeline_new(void) {
     return pipeline;
 }
 
+static void release_rows(struct stage *stage) {
+    if (stage->grouping != nullptr) {
+        grouping_free(stage->grouping);
+        stage->grouping = nullptr;
+    }
+    ordering_free(&stage->ordering);
+}
+
 void pipeline_free(struct pipeline *pipeline) {
     if (pipeline == NULL) {
         return;
     }
     for (uint32_t i = 0; pipeline->stages != NULL && i < pipeline->plan.stages_count; i++) {
-        if (pipeline->stages[i].grouping != NULL) {
-            grouping_free(pipeline->stages[i].grouping);
-        }
-        ordering_free(&pipeline->stages[i].ordering);
+        release_rows(&pipeline->stages[i]);
     }
     memory_free(pipeline->stages);
     plan_clear(&pipeline->plan);
@@ -96,11 +101,18 @@ void pipeline_pack_field(struct buffer *all, struct span name, struct span value
     buffer_append_span(all, value);
 }
 
-static void stage_add(struct stage *stage, const struct row *row) {
-    for (uint32_t i = 0; i < stage->plan->filters_count; i++) {
-        if (!expression_accepts(stage->plan->filters[i], row->values)) {
-            return;
+static bool passes_filters(const struct stage_plan *plan, const struct property *values) {
+    for (uint32_t i = 0; i < plan->filters_count; i++) {
+        if (!expression_accepts(plan->filters[i], values)) {
+            return false;
         }
+    }
+    return true;
+}
+
+static void stage_add(struct stage *stage, const struct row *row) {
+    if (!passes_filters(stage->plan, row->values)) {
+        return;
     }
     stage->rows_count++;
     if (stage->grouping != NULL) {
@@ -119,13 +131,51 @@ int64_t pipeline_add_work(const struct pipeline *pipeline) {
 }
 
 size_t pipeline_bytes(const struct pipeline *pipeline) {
-    size_t bytes = reply_bytes(&pipeline->results);
+    size_t bytes = reply_memory_bytes(&pipeline->results);
     for (uint32_t i = 0; i < pipeline->plan.stages_count; i++) {
         const struct stage *stage = &pipeline->stages[i];
         bytes += stage->grouping != NULL ? grouping_bytes(stage->grouping)
                                          : stage->ordering.bytes + stage->ordering.rows.capacity;
     }
     return bytes;
+}
+
+/* ---- pages ---- */
+
+bool pipeline_page(const struct pipeline *pipeline, uint64_t *first, uint64_t *end) {
+    const struct stage_plan *plan = pipeline->plan.stages[0];
+    *first = plan->ordering.first;
+    *end = plan->ordering.end;
+    return !plan->is_grouping && *end != UINT64_MAX;
+}
+
+bool pipeline_ranks_by(const struct pipeline *pipeline, uint32_t input) {
+    const struct stage_plan *plan = pipeline->plan.stages[0];
+    bool is_used = false;
+    for (uint32_t i = 0; i < plan->filters_count; i++) {
+        is_used |= expression_uses(plan->filters[i], input);
+    }
+    for (uint32_t i = 0; i < plan->ordering.keys_count; i++) {
+        is_used |= plan->ordering.keys[i].column == input;
+    }
+    return is_used;
+}
+
+bool pipeline_rank(const struct pipeline *pipeline, const struct property *values,
+                   struct buffer *sort_key) {
+    const struct stage_plan *plan = pipeline->plan.stages[0];
+    if (!passes_filters(plan, values)) {
+        return false;
+    }
+    ordering_write_key(&plan->ordering, values, sort_key);
+    return true;
+}
+
+void pipeline_begin_page(struct pipeline *pipeline, uint64_t others_count) {
+    struct stage *stage = &pipeline->stages[0];
+    ASSERT(stage->rows_count == 0);
+    stage->rows_count = others_count;
+    stage->rank = stage->plan->ordering.first;
 }
 
 /* ---- parts ---- */
@@ -273,7 +323,7 @@ static bool advance_stage(struct pipeline *pipeline, int64_t *work_left) {
     struct stage *stage = &pipeline->stages[pipeline->current];
     if (stage->grouping != NULL) {
         struct row row;
-        const bool has_row = grouping_take(stage->grouping, &row);
+        const bool has_row = grouping_take(stage->grouping, &row, work_left);
         *work_left -= has_row ? pass_row(pipeline, &row) : 0;
         return has_row;
     }
@@ -296,7 +346,7 @@ bool pipeline_finish(struct pipeline *pipeline, int protocol, int64_t *work_left
     pipeline->results.protocol = protocol;
     while (*work_left > 0 && pipeline->current < pipeline->plan.stages_count) {
         if (!advance_stage(pipeline, work_left)) {
-            pipeline->current++;
+            release_rows(&pipeline->stages[pipeline->current++]);
         }
     }
     if (pipeline->current == pipeline->plan.stages_count) {

@@ -51,8 +51,27 @@ void pipeline_pack_field(struct buffer *all, struct span name, struct span value
 void pipeline_add(struct pipeline *pipeline, struct span key, const struct property *values);
 /* Returns the work of one pipeline_add(). */
 int64_t pipeline_add_work(const struct pipeline *pipeline);
-/* Returns the memory that the pipeline's rows take. */
+/* Returns the memory of the pipeline's rows, groups and results. */
 size_t pipeline_bytes(const struct pipeline *pipeline);
+
+/* ---- pages ----
+ *
+ * If the first stage keeps a range of its sorted rows, the caller can select that page itself. It
+ * ranks the matches by pipeline_rank(), calls pipeline_begin_page(), and adds only the matches of
+ * the page. */
+
+/* Gets the ranks of the page. Returns false if the first stage needs all rows. */
+[[nodiscard]] bool pipeline_page(const struct pipeline *pipeline, uint64_t *first, uint64_t *end);
+/* Whether pipeline_rank() reads an input. */
+bool pipeline_ranks_by(const struct pipeline *pipeline, uint32_t input);
+/* Appends the sort key of a match. Matches are ordered by its bytes, and then by their keys.
+ * Returns false if a filter rejects the match. */
+[[nodiscard]] bool pipeline_rank(const struct pipeline *pipeline, const struct property *values,
+                                 struct buffer *sort_key);
+/* `others_count` matches have a rank outside the page. */
+void pipeline_begin_page(struct pipeline *pipeline, uint64_t others_count);
+
+/* ---- results ---- */
 
 /* Functions with `work_left` count work as in core/search/index/search_index.h, and return true
  * when they are done. */

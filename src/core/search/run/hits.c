@@ -45,14 +45,15 @@ void hits_keep_unique(struct hits *hits, uint64_t secret) {
     hits->secret = secret;
 }
 
-static size_t hit_bytes(const struct rank *rank) {
-    return sizeof(struct hit) + rank->key.length + rank->value.text.length;
+static size_t content_block_bytes(const struct hit *hit) {
+    return hit->content.length == 0 ? 0 : memory_block_bytes(hit->content.bytes);
 }
 
 void hits_discard(struct hits *hits, size_t index) {
     struct hit *hit = hits->items[index];
     if (hit != NULL) {
-        hits->bytes -= hit_bytes(&hit->rank) + hit->content.length;
+        hits->bytes -= memory_block_bytes(hit) + content_block_bytes(hit);
+        hits->content_bytes -= hit->content.length;
         memory_free((void *)(uintptr_t)hit->content.bytes);
         memory_free(hit);
         hits->items[index] = NULL;
@@ -77,6 +78,10 @@ static struct hit **find_link(const struct hits *hits, struct span key) {
         link = &(*link)->next;
     }
     return link;
+}
+
+struct hit *hits_find(const struct hits *hits, struct span key) {
+    return hits->buckets == nullptr ? nullptr : *find_link(hits, key);
 }
 
 static void link_hit(struct hits *hits, struct hit *hit) {
@@ -132,7 +137,7 @@ bool hits_would_take(const struct hits *hits, const struct rank *rank) {
     const struct hit *worst = hits_worst(hits);
     return hits->capacity != 0 &&
            (worst == NULL || rank_compare(hits->order, rank, &worst->rank) < 0) &&
-           (hits->buckets == NULL || *find_link(hits, rank->key) == NULL);
+           hits_find(hits, rank->key) == nullptr;
 }
 
 /* Copies a text to `place`, and returns the copy. */
@@ -145,11 +150,11 @@ static struct span copy_text(char *place, struct span text) {
 
 struct hit *hits_add(struct hits *hits, const struct rank *rank) {
     ASSERT(!hits->is_sorting && hits->capacity != 0);
-    struct hit *hit = memory_alloc(hit_bytes(rank));
+    struct hit *hit = memory_alloc(sizeof(*hit) + rank->key.length + rank->value.text.length);
     *hit = (struct hit){.rank = *rank};
     hit->rank.key = copy_text(hit->bytes, rank->key);
     hit->rank.value.text = copy_text(hit->bytes + rank->key.length, rank->value.text);
-    hits->bytes += hit_bytes(rank);
+    hits->bytes += memory_block_bytes(hit);
     if (hits->count == hits->capacity) {
         if (hits->has_unique_keys) {
             *find_link(hits, hits->items[0]->rank.key) = hits->items[0]->next;
@@ -174,7 +179,8 @@ void hits_load(struct hits *hits, struct hit *hit, struct span content) {
     hit->is_loaded = true;
     if (content.length != 0) {
         hit->content = span_of(memory_copy(content.bytes, content.length), content.length);
-        hits->bytes += content.length;
+        hits->bytes += content_block_bytes(hit);
+        hits->content_bytes += content.length;
     }
 }
 
@@ -203,13 +209,13 @@ bool hits_sort(struct hits *hits, struct hit_order order, int64_t *work_left) {
 
 /* ---- between nodes ---- */
 
-void hit_write(struct buffer *part, const struct hit *hit) {
+void hit_write(struct buffer *part, const struct rank *rank, const struct span *content) {
     const struct property values[] = {
-        property_of_text(hit->rank.key),
-        property_of_number(hit->rank.score),
-        property_of_number(hit->rank.distance),
-        property_of_text(hit->content),
-        hit->rank.value,
+        property_of_text(rank->key),
+        property_of_number(rank->score),
+        property_of_number(rank->distance),
+        content == nullptr ? (struct property){} : property_of_text(*content),
+        rank->value,
     };
     for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
         property_write(part, &values[i]);
@@ -220,15 +226,14 @@ static bool read_typed(struct span *rest, enum property_type type, struct proper
     return property_read(rest, property) && property->type == type;
 }
 
-bool hit_read(struct span *rest, struct rank *rank, struct span *content) {
-    struct property key, score, distance, loaded, value;
+bool hit_read(struct span *rest, struct rank *rank, struct property *content) {
+    struct property key, score, distance, value;
     if (!read_typed(rest, PROPERTY_TEXT, &key) || !read_typed(rest, PROPERTY_NUMBER, &score) ||
-        !read_typed(rest, PROPERTY_NUMBER, &distance) ||
-        !read_typed(rest, PROPERTY_TEXT, &loaded) || !property_read(rest, &value)) {
+        !read_typed(rest, PROPERTY_NUMBER, &distance) || !property_read(rest, content) ||
+        content->type == PROPERTY_NUMBER || !property_read(rest, &value)) {
         return false;
     }
     *rank = (struct rank){
         .key = key.text, .score = score.number, .distance = distance.number, .value = value};
-    *content = loaded.text;
     return true;
 }

@@ -50,6 +50,7 @@ struct hits {
     size_t heap_count; /* the first items, which form the heap */
     bool is_sorting;   /* the items after the heap are in their final places */
     size_t bytes;      /* of the hits and their contents */
+    size_t content_bytes;
     /* With `has_unique_keys`, a hash table with `allocated_count` buckets. */
     bool has_unique_keys;
     struct hit **buckets;
@@ -69,6 +70,15 @@ static inline const struct hit *hits_worst(const struct hits *hits) {
     return hits->count == hits->capacity && hits->count != 0 ? hits->items[0] : NULL;
 }
 
+/* Returns the memory of the list. */
+static inline size_t hits_bytes(const struct hits *hits) {
+    return hits->bytes +
+           hits->allocated_count * sizeof(struct hit *) * (1U + hits->has_unique_keys);
+}
+
+/* Returns the hit of a key, or NULL. The keys must be unique, and no hit may have been
+ * discarded. */
+struct hit *hits_find(const struct hits *hits, struct span key);
 bool hits_would_take(const struct hits *hits, const struct rank *rank);
 /* Adds a hit with a copy of the rank, and frees the worst one if the list is full. */
 struct hit *hits_add(struct hits *hits, const struct rank *rank);
@@ -81,9 +91,10 @@ bool hits_sort(struct hits *hits, struct hit_order order, int64_t *work_left);
 /* Frees a sorted item early. */
 void hits_discard(struct hits *hits, size_t index);
 
-/* Appends the rank and the content of a hit. */
-void hit_write(struct buffer *part, const struct hit *hit);
-/* Takes such a hit from the front of `rest`. Returns false if it is invalid. */
-bool hit_read(struct span *rest, struct rank *rank, struct span *content);
+/* Appends a rank. `content` is NULL for a hit that is not loaded, which 0.5.0 cannot read. */
+void hit_write(struct buffer *part, const struct rank *rank, const struct span *content);
+/* Takes such a hit from the front of `rest`. The content is a text or null. Returns false if the
+ * hit is invalid. */
+[[nodiscard]] bool hit_read(struct span *rest, struct rank *rank, struct property *content);
 
 #endif

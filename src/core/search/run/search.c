@@ -3,10 +3,12 @@
 #include "base/compare.h"
 #include "base/headroom.h"
 #include "base/memory.h"
+#include "core/search/run/aggregate_page.h"
 #include "core/search/run/row_reader.h"
 #include "core/search/run/search_merge.h"
 #include "core/search/run/search_output.h"
 #include "core/search/run/search_part.h"
+#include "core/search/run/search_question.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -19,14 +21,35 @@
 #define PREFETCHED_ROWS 8
 /* The row of a candidate that has been considered. */
 #define ROW_DONE UINT32_MAX
+/* The row of a hit whose rank an earlier question has found. */
+constexpr uint32_t ROW_UNKNOWN = UINT32_MAX;
+
+/* A shard answers ASK_SCAN with contents up to this size, plus an amount for each hit that is
+ * comparable to the cost of its rank. Thus most first pages need no further round. */
+constexpr size_t OFFERED_BYTES = (size_t)256 * 1024;
+constexpr size_t OFFERED_BYTES_PER_HIT = 256;
+/* It sends no contents if the offset exceeds the size of the page by more than this. */
+constexpr size_t OFFERED_OFFSET_MAX = 50;
 
 /* Estimates, in the units of core/search/index/search_index.h. */
 #define MATCH_WORK 3
 #define PERMISSION_WORK 6
 #define CANDIDATE_WORK 12
 #define HIT_WORK 30
+#define FIND_WORK 10
 
-enum phase { PHASE_COUNT, PHASE_SCAN, PHASE_SORT, PHASE_LOAD, PHASE_WRITE, PHASE_REPLY, PHASE_END };
+#define INVALID_QUESTION "ERR The argument of " SEARCH_PART_WORD " is invalid"
+
+enum phase {
+    PHASE_COUNT,
+    PHASE_FIND,
+    PHASE_SCAN,
+    PHASE_SORT,
+    PHASE_LOAD,
+    PHASE_WRITE,
+    PHASE_REPLY,
+    PHASE_END
+};
 
 struct search {
     struct search_request *request;
@@ -34,11 +57,13 @@ struct search {
     struct vector_probe *probe; /* NULL without a vector clause */
     struct row_reader reader;
     struct search_output output;
+    struct aggregate_page *page; /* NULL unless the output is paged */
     uint64_t *counts;
+    enum search_ask asked; /* ASK_WHOLE for a client's own command */
+    size_t fixed_bytes;    /* an estimate of the memory that does not grow */
 
     enum phase phase;
-    bool has_paused; /* the stores may have changed since the search began */
-    bool is_eager;
+    bool has_paused;      /* the stores may have changed since the search began */
     bool checks_keys;     /* the user may not read all keys of the index */
     size_t checked_bytes; /* the memory is checked again at this size */
 
@@ -50,7 +75,8 @@ struct search {
     size_t block_count;
     size_t block_at; /* the earlier candidates are done */
     size_t scanned_rows;
-    size_t load_at; /* the earlier hits are loaded */
+    size_t load_at;     /* the earlier hits are loaded */
+    size_t named_bytes; /* the end of the question, with the hits that remain to be found */
 
     /* For the current run. */
     struct call *call;
@@ -68,6 +94,7 @@ static void search_free(void *state) {
     if (search->probe != NULL) {
         vector_probe_free(search->probe);
     }
+    aggregate_page_free(search->page);
     matcher_free(search->matcher);
     search_request_free(search->request);
     memory_free(search->counts);
@@ -75,15 +102,25 @@ static void search_free(void *state) {
     memory_free(search);
 }
 
-static size_t search_bytes(const struct search *search) {
+/* Returns the memory that depends on the results. */
+static size_t result_bytes(const struct search *search) {
     return search_output_bytes(&search->output) + search->reader.content.capacity +
-           search->reader.text.capacity;
+           search->reader.text.capacity + search->reader.sort_text.capacity;
+}
+
+static size_t state_bytes(const struct search *search) {
+    return search->fixed_bytes + result_bytes(search) + matcher_bytes(search->matcher) +
+           aggregate_page_bytes(search->page) + search->block_capacity * sizeof(*search->block);
+}
+
+static void charge_copy(struct search *search, size_t bytes) {
+    search->host->work_left -= (int64_t)(bytes / SEARCH_COPIED_BYTES_PER_WORK);
 }
 
 /* Ends the search with an error if it has outgrown the memory that a reply may have. */
 static bool check_memory(struct search *search) {
-    const size_t bytes = search_bytes(search);
-    const bool is_too_large = search->reader.status == ROW_TOO_LARGE;
+    const size_t bytes = result_bytes(search);
+    const bool is_too_large = search->reader.status == ROW_TOO_LARGE || search->output.lacks_memory;
     if (bytes < search->checked_bytes && !is_too_large) {
         return true;
     }
@@ -139,6 +176,16 @@ static bool settle(struct search *search, uint32_t store, struct row_source *sou
     *source = (struct row_source){
         .call = search->call, .store = keyspace_of(search)->stores[store], .index = index};
     return !search->is_stale && search_host_settle(search->host, index, search->reader.began_ms);
+}
+
+/* Settles the indexes of all stores. Returns false if this run cannot use one of them. */
+static bool settle_all(struct search *search, struct row_source *sources) {
+    for (uint32_t i = 0; i < keyspace_of(search)->store_count; i++) {
+        if (!settle(search, i, &sources[i])) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Calls `walk` for the rest of each store. Returns false if the run has to end first. */
@@ -206,36 +253,56 @@ static bool rank_row(struct search *search, struct rank *rank) {
         search->host->work_left -= matcher_score_work(search->matcher, reader->row);
         rank->score = matcher_score(search->matcher, reader->row, request->scorer, search->counts);
     }
+    if (search->page != nullptr) {
+        search->host->work_left -= pipeline_add_work(request->pipeline);
+        return aggregate_page_rank(search->page, reader, rank);
+    }
     if (request->order.criterion == HITS_BY_VALUE && request->limit != 0) {
         rank->value = row_reader_sort_value(reader);
     }
     return reader->status == ROW_READ;
 }
 
+/* Whether the search may keep another content. */
+static bool may_load(const struct search *search) {
+    const struct hits *hits = &search->output.hits;
+    return search->asked != ASK_SCAN ||
+           hits->content_bytes < OFFERED_BYTES + hits->count * OFFERED_BYTES_PER_HIT;
+}
+
+static struct hit *add_hit(struct search *search, const struct rank *rank, uint32_t store) {
+    search->host->work_left -= HIT_WORK;
+    charge_copy(search, rank->key.length + rank->value.text.length);
+    struct hit *hit = hits_add(&search->output.hits, rank);
+    hit->store = (uint8_t)store;
+    return hit;
+}
+
 /* Gives a match to the pipeline or to the hits. Does nothing if its content cannot be read. */
 static void keep_match(struct search *search, const struct rank *rank) {
     struct row_reader *reader = &search->reader;
     struct search_output *output = &search->output;
-    const bool streams = search_request_streams(search->request);
+    const bool streams = search_output_streams(output);
     if (!streams && !hits_would_take(&output->hits, rank)) {
         return;
     }
+    const bool is_eager =
+        page_window_contains(&output->window, search->request->order, rank) && may_load(search);
     const struct span content =
-        streams || search->is_eager ? row_reader_content(reader, rank) : (struct span){0};
+        streams || is_eager ? row_reader_content(reader, rank) : (struct span){0};
     if (reader->status != ROW_READ) {
         return;
     }
+    charge_copy(search, content.length);
     if (streams) {
         search->host->work_left -= pipeline_add_work(search->request->pipeline);
         search_output_feed(output, rank->key, content);
         return;
     }
-    search->host->work_left -= HIT_WORK;
-    struct hit *hit = hits_add(&output->hits, rank);
-    hit->store = (uint8_t)search->store;
+    struct hit *hit = add_hit(search, rank, search->store);
     hit->row = reader->row;
     hit->version = search_row_version(reader->source.index, reader->row);
-    if (search->is_eager) {
+    if (is_eager) {
         hits_load(&output->hits, hit, content);
     }
 }
@@ -380,13 +447,57 @@ static bool scan(struct search *search) {
     return true;
 }
 
+/* Makes hits of the ranks in ASK_FETCH whose keys this node has. */
+static bool find(struct search *search) {
+    struct row_source sources[KEYSPACE_STORES_MAX];
+    if (!settle_all(search, sources)) {
+        return false;
+    }
+    const struct span question = search->call->args[search->call->args_count - 1];
+    struct span rest =
+        span_of(question.bytes + question.length - search->named_bytes, search->named_bytes);
+    while (rest.length != 0) {
+        struct rank rank;
+        if (!hit_read(&rest, &rank, &(struct property){})) {
+            reply_error(search->call->reply, INVALID_QUESTION);
+            search->phase = PHASE_END;
+            return false;
+        }
+        search->named_bytes = rest.length;
+        const bool may_read = !is_hidden(search, rank.key);
+        for (uint32_t i = 0, row; may_read && i < keyspace_of(search)->store_count; i++) {
+            search->host->work_left -= FIND_WORK;
+            if (search_index_find_row(sources[i].index, rank.key, &row) &&
+                hits_would_take(&search->output.hits, &rank)) {
+                add_hit(search, &rank, i)->row = ROW_UNKNOWN;
+                break;
+            }
+        }
+        if (!may_go_on(search)) {
+            return false;
+        }
+    }
+    search->phase = PHASE_SORT;
+    return true;
+}
+
+/* Whether the search loads hits after its scan, rather than leave that to the entry node. */
+static bool loads_after_scan(const struct search *search) {
+    const struct search_request *request = search->request;
+    const struct page_window *window = &search->output.window;
+    if (search->asked == ASK_SCAN) {
+        return window->margin == 0 && request->offset <= request->limit + OFFERED_OFFSET_MAX;
+    }
+    return search->asked != ASK_RESCAN && !page_window_is_last(window);
+}
+
 static bool sort(struct search *search) {
     if (!hits_sort(&search->output.hits, search->request->order, &search->host->work_left)) {
         return false;
     }
     search->load_at = search_output_first(&search->output);
     const bool has_page = search->load_at < search_output_end(&search->output);
-    search->phase = has_page && !search->is_eager ? PHASE_LOAD : PHASE_WRITE;
+    search->phase = has_page && loads_after_scan(search) ? PHASE_LOAD : PHASE_WRITE;
     return true;
 }
 
@@ -417,7 +528,7 @@ static enum verdict load_hit(struct search *search, struct hit *hit) {
     const struct search_index *index = reader->source.index;
     uint32_t row = hit->row;
     search->host->work_left -= HIT_WORK;
-    if (search->has_paused &&
+    if ((search->has_paused || row == ROW_UNKNOWN) &&
         (!search_index_find_row(index, hit->rank.key, &row) || is_hidden(search, hit->rank.key))) {
         return HIT_GONE;
     }
@@ -428,6 +539,7 @@ static enum verdict load_hit(struct search *search, struct hit *hit) {
     if (verdict == HIT_STAYS) {
         const struct span content = row_reader_content(reader, &hit->rank);
         if (reader->status == ROW_READ) {
+            charge_copy(search, content.length);
             hits_load(&search->output.hits, hit, content);
         } else {
             verdict = reader->status == ROW_AWAITED ? HIT_AWAITED : HIT_GONE;
@@ -443,13 +555,8 @@ static bool may_drop(const struct search *search) {
     return hits->count < hits->capacity && search_output_end(&search->output) == hits->count;
 }
 
-static void scan_eagerly(struct search *search) {
-    struct search_output *output = &search->output;
-    hits_free(&output->hits);
-    hits_init(&output->hits, search->request->selection, search->request->capacity);
-    hits_keep_unique(&output->hits, keyspace_of(search)->secret);
-    output->total = 0;
-    search->is_eager = true;
+static void scan_again(struct search *search) {
+    search_output_widen(&search->output, keyspace_of(search)->secret);
     search->phase = PHASE_SCAN;
 }
 
@@ -464,23 +571,23 @@ static void load_at(struct search *search, size_t i) {
     }
     if (verdict == HIT_AWAITED) {
         search->awaited_count++;
+    } else if (verdict != HIT_STAYS && search->asked == ASK_FETCH) {
+        items[i]->is_loaded = items[i]->is_dropped = true; /* The entry node will miss it. */
     } else if (verdict == HIT_GONE && !is_repeated && may_drop(search)) {
         items[i]->is_loaded = items[i]->is_dropped = true;
         search->output.total--;
     } else if (verdict != HIT_STAYS) {
-        scan_eagerly(search);
+        scan_again(search);
     }
 }
 
 static bool load(struct search *search) {
     struct row_source sources[KEYSPACE_STORES_MAX];
-    for (uint32_t i = 0; i < keyspace_of(search)->store_count; i++) {
-        if (!settle(search, i, &sources[i])) {
-            return false;
-        }
+    if (!settle_all(search, sources)) {
+        return false;
     }
     const size_t end = search_output_end(&search->output);
-    for (size_t i = search->load_at; i < end; i++) {
+    for (size_t i = search->load_at; i < end && may_load(search); i++) {
         const struct hit *hit = search->output.hits.items[i];
         if (!hit->is_loaded) {
             search->reader.source = sources[hit->store];
@@ -494,7 +601,7 @@ static bool load(struct search *search) {
             break;
         }
     }
-    if (search->load_at != end || search->phase != PHASE_LOAD) {
+    if ((search->load_at != end && may_load(search)) || search->phase != PHASE_LOAD) {
         return false;
     }
     search->phase = PHASE_WRITE;
@@ -527,8 +634,9 @@ static bool send_reply(struct search *search) {
 void search_resume(struct call *call) {
     /* Each returns false if the run has to end. */
     static bool (*const phases[PHASE_END])(struct search * search) = {
-        [PHASE_COUNT] = count, [PHASE_SCAN] = scan,          [PHASE_SORT] = sort,
-        [PHASE_LOAD] = load,   [PHASE_WRITE] = write_output, [PHASE_REPLY] = send_reply,
+        [PHASE_COUNT] = count,      [PHASE_FIND] = find, [PHASE_SCAN] = scan,
+        [PHASE_SORT] = sort,        [PHASE_LOAD] = load, [PHASE_WRITE] = write_output,
+        [PHASE_REPLY] = send_reply,
     };
     struct search_host *host = call->environment->search_host;
     struct search *search = host->state;
@@ -545,15 +653,27 @@ void search_resume(struct call *call) {
         search_free(search);
         search_host_pause(host, NULL, NULL);
     } else if (search->phase != PHASE_END) {
-        const bool needs_all = search->phase == PHASE_LOAD || search->phase == PHASE_REPLY;
+        const bool needs_all = search->phase == PHASE_FIND || search->phase == PHASE_LOAD ||
+                               search->phase == PHASE_REPLY;
         search->has_paused = true;
         search_host_pause(host, search, search_free);
         host->next_stores = needs_all ? 0 : UINT64_C(1) << search->store;
-        host->state_bytes = search_bytes(search);
+        host->state_bytes = state_bytes(search);
     }
 }
 
-static struct search *search_new(struct call *call, struct search_request *request) {
+/* Estimates the memory of the parsed request. It keeps most bytes of the arguments once. */
+static size_t request_bytes(const struct search_request *request,
+                            const struct search_arguments *arguments) {
+    size_t bytes = sizeof(*request) + request->query->nodes_count * sizeof(struct query_node) +
+                   request->selectors_count * sizeof(struct value_selector);
+    for (uint32_t i = 0; i < arguments->args_count; i++) {
+        bytes += arguments->args[i].length;
+    }
+    return bytes;
+}
+
+static struct search *search_new(struct call *call, struct search_request *request, bool may_page) {
     const uint32_t store_count = call->environment->keyspace->store_count;
     const struct vector_clause *clause = &request->query->vector;
     struct search *search = memory_alloc(sizeof(*search) + store_count * sizeof(uint64_t));
@@ -566,15 +686,19 @@ static struct search *search_new(struct call *call, struct search_request *reque
         .checks_keys = search_host_confines(call->environment->search_host, request->definition),
         .call = call,
     };
-    search_output_init(&search->output, request);
+    search->fixed_bytes = memory_block_bytes(search);
+    search_output_init(&search->output, request, may_page);
+    search->page = search->output.is_paged ? aggregate_page_new(request) : nullptr;
     search->output.may_seal = call->environment->search_host->may_pause;
     if (clause->kind != VECTOR_CLAUSE_NONE) {
         search->probe = vector_probe_new(&request->definition->fields[clause->field].vector,
                                          clause->vector, clause->kind == VECTOR_CLAUSE_KNN);
+        search->fixed_bytes += memory_block_bytes(search->probe);
     }
     if (request->needs_scores && matcher_counts_length(search->matcher) != 0) {
         search->counts =
             memory_alloc_zeroed(matcher_counts_length(search->matcher) * sizeof(uint64_t));
+        search->fixed_bytes += memory_block_bytes(search->counts);
         search->phase = PHASE_COUNT;
     }
     for (uint32_t i = 0; i < store_count; i++) {
@@ -583,15 +707,34 @@ static struct search *search_new(struct call *call, struct search_request *reque
     return search;
 }
 
-/* Takes the counts from an entry node's question, if it has any. Returns false if it is invalid. */
-static bool take_question(struct search *search, struct span question) {
-    search->output.is_part = true;
-    if (question.length == 0) {
-        return true;
+/* Returns false if an entry node's question does not suit the request. */
+static bool take_question(struct search *search, const struct search_question *question) {
+    struct search_output *output = &search->output;
+    output->is_part = true;
+    output->sends_spare_hits = question->kind == ASK_SCAN || question->kind == ASK_RESCAN;
+    search->asked = question->kind;
+    if (question->counts.length != 0) {
+        search->phase = PHASE_SCAN;
+        if (search->counts == NULL ||
+            !search_part_add_counts(question->counts, search->counts,
+                                    matcher_counts_length(search->matcher))) {
+            return false;
+        }
     }
-    search->phase = PHASE_SCAN;
-    return search->counts != NULL &&
-           search_part_add_counts(question, search->counts, matcher_counts_length(search->matcher));
+    if (question->kind == ASK_WHOLE || question->kind == ASK_SCAN) {
+        return question->rest.length == 0;
+    }
+    if (search->phase != PHASE_SCAN || search_output_streams(output)) {
+        return false;
+    }
+    if (question->kind == ASK_FETCH) {
+        search->named_bytes = question->rest.length;
+        search->phase = PHASE_FIND;
+    } else if (!page_window_read(&output->window, question->rest)) {
+        return false;
+    }
+    search_output_restart(output, keyspace_of(search)->secret);
+    return true;
 }
 
 void search_begin(struct call *call, enum search_kind kind, struct index_definition *definition) {
@@ -611,10 +754,15 @@ void search_begin(struct call *call, enum search_kind kind, struct index_definit
         buffer_free(&error);
         return;
     }
-    host->state = search_new(call, request);
+    struct search_question question = {};
+    const bool is_valid =
+        !is_part || search_question_read(call->args[call->args_count - 1], &question);
+    struct search *search = search_new(call, request, !is_part || question.kind != ASK_WHOLE);
+    search->fixed_bytes += request_bytes(request, &arguments);
+    host->state = search;
     host->release = search_free;
-    if (is_part && !take_question(host->state, call->args[call->args_count - 1])) {
-        reply_error(call->reply, "ERR The argument of " SEARCH_PART_WORD " is invalid");
+    if (!is_valid || (is_part && !take_question(search, &question))) {
+        reply_error(call->reply, INVALID_QUESTION);
         return;
     }
     search_resume(call);

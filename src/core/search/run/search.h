@@ -2,18 +2,21 @@
  *
  *   count -> scan -> sort -> load -> write
  *              ^               |
- *              +-- eagerly ----+
+ *              +---------------+  a hit of the page has changed
  *
  *   count  adds up the statistics for scores, if the search needs any
  *   scan   walks the matches of one store after the other, and keeps the best hits. With a vector
  *          clause, it computes exact distances only for rows whose codes leave them a chance
  *   load   reads the content of the hits that the reply has
  *
+ * A shard may leave the loading of hits to a later question (search_question.h). For that question,
+ * it finds the named hits instead of scanning.
+ *
  * Invariants
- *  1. A key that matches throughout is considered exactly once.
+ *  1. A key that matches throughout is considered exactly once. All ranks come from one scan.
  *  2. A result's rank and content come from one state of its document, which matched. If a winner
- *     has changed its rank or has gone before it is loaded, the scan is repeated eagerly: it then
- *     loads each hit as soon as it finds it. So a search scans at most twice.
+ *     has changed its rank or has gone before it is loaded, the scan is repeated. It then loads the
+ *     hits around the page as soon as it finds them. page_window.h bounds the repetitions.
  *  3. Between steps, a search has row numbers and copies, but no address in a store.
  *  4. A step of count or scan needs one store. The reply is written with all stores, so that the
  *     gates know every change that it may show.

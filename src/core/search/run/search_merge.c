@@ -1,14 +1,20 @@
 #include "core/search/run/search_merge.h"
 
+#include "base/compare.h"
 #include "base/headroom.h"
 #include "base/memory.h"
 #include "core/search/run/index_report.h"
 #include "core/search/run/search_output.h"
 #include "core/search/run/search_part.h"
+#include "core/search/run/search_question.h"
 
 #define INVALID_PART "ERR A shard sent an invalid search result. Check the versions of all nodes"
 #define LACKS_MEMORY                                                                               \
     "OOM The reply is too large for the available memory. Request less data at once"
+
+/* The reply is written in pieces of this much work. Each piece frees its rows, and becomes a block
+ * of the reply. */
+constexpr int64_t PIECE_WORK = 8192;
 
 struct search_merge {
     bool is_for_report; /* FT.INFO */
@@ -17,6 +23,8 @@ struct search_merge {
     uint32_t args_count;
     char *bytes; /* of the client's arguments */
     struct buffer question;
+    enum search_ask asked;
+    bool has_counts; /* of all shards */
 
     /* From the first answer. */
     struct index_definition *definition;
@@ -28,6 +36,7 @@ struct search_merge {
     struct index_failure failure; /* for FT.INFO: the latest of all shards */
     char *failure_bytes;          /* its strings */
     bool has_diverged;
+    bool has_repeated_key; /* in the answers of this round */
     struct buffer error;
 };
 
@@ -69,6 +78,30 @@ void search_merge_free(struct search_merge *merge) {
     memory_free(merge);
 }
 
+size_t search_merge_bytes(const struct search_merge *merge) {
+    return sizeof(*merge) + memory_block_bytes(merge->args) + memory_block_bytes(merge->bytes) +
+           merge->question.capacity + merge->counts_length * sizeof(*merge->counts) +
+           (merge->request == nullptr ? 0 : search_output_bytes(&merge->output));
+}
+
+/* ---- questions ---- */
+
+static void ask(struct search_merge *merge, enum search_ask kind) {
+    merge->asked = kind;
+    merge->has_repeated_key = false;
+    buffer_free(&merge->question);
+    search_question_write(&merge->question, kind, merge->counts, merge->counts_length);
+    if (kind == ASK_RESCAN) {
+        page_window_write(&merge->output.window, &merge->question);
+    }
+}
+
+void search_merge_allow_pages(struct search_merge *merge) {
+    if (!merge->is_for_report) {
+        ask(merge, ASK_SCAN);
+    }
+}
+
 const struct span *search_merge_question(struct search_merge *merge, uint32_t *args_count) {
     merge->args[merge->args_count] = span_of_string(SEARCH_PART_WORD);
     merge->args[merge->args_count + 1] =
@@ -97,7 +130,7 @@ static bool prepare(struct search_merge *merge, struct span source) {
     if (merge->request == NULL) {
         return false;
     }
-    search_output_init(&merge->output, merge->request);
+    search_output_init(&merge->output, merge->request, merge->asked != ASK_WHOLE);
     merge->output.may_seal = true;
     hits_keep_unique(&merge->output.hits, (uintptr_t)merge);
     return true;
@@ -119,26 +152,57 @@ static enum part_kind expected_kind(const struct search_merge *merge) {
     if (merge->is_for_report) {
         return PART_SUMS;
     }
-    if (merge->counts_length != 0 && merge->question.length == 0) {
+    if (merge->counts_length != 0 && !merge->has_counts) {
         return PART_COUNTS;
     }
-    return search_request_streams(merge->request) ? PART_ROWS : PART_HITS;
+    return search_output_streams(&merge->output) ? PART_ROWS : PART_HITS;
 }
 
-static bool add_hits(struct search_output *output, struct span rest) {
+static void add_scanned(struct search_merge *merge, const struct rank *rank,
+                        const struct property *content) {
+    struct hits *hits = &merge->output.hits;
+    if (!hits_would_take(hits, rank)) {
+        merge->has_repeated_key |= hits_find(hits, rank->key) != nullptr;
+        return;
+    }
+    struct hit *hit = hits_add(hits, rank);
+    if (content->type == PROPERTY_TEXT || merge->request->selectors_count == 0) {
+        hits_load(hits, hit, content->text);
+    }
+}
+
+/* The shard has checked the hit's place. A score or distance that does not affect it can be new. */
+static void add_fetched(struct hits *hits, const struct rank *rank, struct span content) {
+    struct hit *hit = hits_find(hits, rank->key);
+    if (hit != nullptr && !hit->is_loaded) {
+        hit->rank.score = rank->score;
+        hit->rank.distance = rank->distance;
+        hits_load(hits, hit, content);
+    }
+}
+
+static bool add_hits(struct search_merge *merge, struct span rest) {
+    struct search_output *output = &merge->output;
+    const bool is_fetch = merge->asked == ASK_FETCH;
+    const bool needs_contents =
+        is_fetch || merge->asked == ASK_WHOLE || page_window_is_last(&output->window);
     uint64_t total;
     if (!varint_read(&rest, &total)) {
         return false;
     }
-    output->total += total;
+    output->total += is_fetch ? 0 : total;
     while (rest.length != 0) {
         struct rank rank;
-        struct span content;
-        if (!hit_read(&rest, &rank, &content) || !search_output_accepts(output, content)) {
+        struct property content;
+        if (!hit_read(&rest, &rank, &content) ||
+            (content.type == PROPERTY_NULL ? needs_contents
+                                           : !search_output_accepts(output, content.text))) {
             return false;
         }
-        if (hits_would_take(&output->hits, &rank)) {
-            hits_load(&output->hits, hits_add(&output->hits, &rank), content);
+        if (is_fetch) {
+            add_fetched(&output->hits, &rank, content.text);
+        } else {
+            add_scanned(merge, &rank, &content);
         }
     }
     return true;
@@ -180,14 +244,14 @@ static bool add_answer(struct search_merge *merge, struct span answer) {
     if (kind != expected_kind(merge) || (kind == PART_SUMS && !take_failure(merge, &answer))) {
         return false;
     }
-    /* An answer is kept once, and copied once more for the reply. */
+    /* A hit or a row can take more memory than it has bytes in the answer. */
     if (merge->request != NULL &&
         !headroom_fits(search_output_bytes(&merge->output) + 2 * answer.length)) {
         buffer_append_string(&merge->error, LACKS_MEMORY);
         return false;
     }
     if (kind == PART_HITS) {
-        return add_hits(&merge->output, answer);
+        return add_hits(merge, answer);
     }
     return kind == PART_ROWS ? pipeline_add_part(merge->request->pipeline, answer)
                              : search_part_add_counts(answer, merge->counts, merge->counts_length);
@@ -199,6 +263,40 @@ void search_merge_add(struct search_merge *merge, struct span answer) {
     }
 }
 
+/* Returns the index of the first hit of the page, from `i` on, that lacks its content. Returns the
+ * page's end if there is none. */
+static size_t find_unloaded(const struct search_output *output, size_t i) {
+    const size_t end = search_output_end(output);
+    while (i < end && output->hits.items[i]->is_loaded) {
+        i++;
+    }
+    return SMALLER(i, end);
+}
+
+static enum search_round end_hits_round(struct search_merge *merge) {
+    struct search_output *output = &merge->output;
+    int64_t work_left = SEARCH_WORK_UNLIMITED;
+    const bool is_sorted = hits_sort(&output->hits, merge->request->order, &work_left);
+    ASSERT(is_sorted);
+    const size_t end = search_output_end(output);
+    size_t missing = find_unloaded(output, search_output_first(output));
+    /* A first scan can meet a key twice. The repetition may have displaced another hit. */
+    const bool may_lack_hit = merge->asked == ASK_SCAN && merge->has_repeated_key;
+    if (missing == end && !may_lack_hit) {
+        return SEARCH_ROUND_LAST;
+    }
+    if (merge->asked == ASK_FETCH || may_lack_hit) {
+        search_output_widen(output, (uintptr_t)merge);
+        ask(merge, ASK_RESCAN);
+        return SEARCH_ROUND_NEXT;
+    }
+    ask(merge, ASK_FETCH);
+    for (; missing < end; missing = find_unloaded(output, missing + 1)) {
+        hit_write(&merge->question, &output->hits.items[missing]->rank, nullptr);
+    }
+    return SEARCH_ROUND_NEXT;
+}
+
 enum search_round search_merge_end_round(struct search_merge *merge) {
     if (merge->has_diverged) {
         return SEARCH_ROUND_DIVERGED;
@@ -206,11 +304,15 @@ enum search_round search_merge_end_round(struct search_merge *merge) {
     if (merge->error.length == 0 && merge->definition == NULL) {
         buffer_append_string(&merge->error, INVALID_PART);
     }
-    if (merge->error.length != 0 || expected_kind(merge) != PART_COUNTS) {
+    if (merge->error.length != 0) {
         return SEARCH_ROUND_LAST;
     }
-    search_part_write_counts(&merge->question, merge->counts, merge->counts_length);
-    return SEARCH_ROUND_NEXT;
+    if (expected_kind(merge) == PART_COUNTS) {
+        merge->has_counts = true;
+        ask(merge, merge->asked);
+        return SEARCH_ROUND_NEXT;
+    }
+    return expected_kind(merge) == PART_HITS ? end_hits_round(merge) : SEARCH_ROUND_LAST;
 }
 
 void search_merge_reply(struct search_merge *merge, struct reply *reply) {
@@ -219,10 +321,8 @@ void search_merge_reply(struct search_merge *merge, struct reply *reply) {
     } else if (merge->is_for_report) {
         index_report_reply(merge->definition, merge->counts, &merge->failure, reply);
     } else {
-        int64_t work_left = SEARCH_WORK_UNLIMITED;
-        const bool is_done = hits_sort(&merge->output.hits, merge->request->order, &work_left) &&
-                             search_output_write(&merge->output, reply->protocol, &work_left);
-        ASSERT(is_done);
+        while (!search_output_write(&merge->output, reply->protocol, &(int64_t){PIECE_WORK})) {
+        }
         search_output_reply(&merge->output, reply);
     }
 }

@@ -3,6 +3,18 @@
  * Each round sends one question to every shard. A question is the client's command with two more
  * arguments: SEARCH_PART_WORD and a binary string. So a shard checks the user's rules as usual. It
  * answers from its own slots, with one bulk string or with an error for the client.
+ *
+ *   counts -> scan -> fetch -> reply
+ *              ^        |
+ *              +--------+  a hit has changed: page_window.h
+ *
+ *   counts  adds up the statistics for scores, if the search needs any
+ *   scan    each shard sends the ranks of its best hits, and the contents of a few
+ *   fetch   names the hits of the page that lack their contents, if there are any. A shard sends
+ *           the content of a hit only if its document still has that rank
+ *
+ * Shards keep nothing between rounds. Without search_merge_allow_pages(), each shard sends all its
+ * hits with their contents, as 0.5.0 does, and the scan is the last round.
  */
 #ifndef TARN_SEARCH_MERGE_H
 #define TARN_SEARCH_MERGE_H
@@ -30,10 +42,14 @@ static inline bool search_is_part(const struct span *args, uint32_t args_count) 
 struct search_merge *search_merge_new(const char *command, const struct span *args,
                                       uint32_t args_count);
 void search_merge_free(struct search_merge *merge);
+/* Tells the merge, before its first question, that the cluster has agreed on level 15. */
+void search_merge_allow_pages(struct search_merge *merge);
+/* Returns the memory of the merge. */
+size_t search_merge_bytes(const struct search_merge *merge);
 
 /* Returns the arguments of this round's question. */
 const struct span *search_merge_question(struct search_merge *merge, uint32_t *args_count);
-/* Takes the content of one shard's bulk string. */
+/* Takes the content of one shard's bulk string, which the caller can then free. */
 void search_merge_add(struct search_merge *merge, struct span answer);
 enum search_round search_merge_end_round(struct search_merge *merge);
 /* Writes the client's reply, which can be an error. */

@@ -1,10 +1,8 @@
-/* Search part: the format of the questions and answers of search_merge.h. All numbers are varints.
- *
- *   question   empty, or the counts for scores over all shards
- *   answer     its kind, the length and the bytes of the definition's source, and then:
+/* Search part: the format of a shard's answer to a question (search_question.h). All numbers are
+ * varints. An answer has its kind, the length and the bytes of the definition's source, and then:
  *
  *   KIND          CONTENT
- *   PART_COUNTS   the shard's counts for scores. Only the empty question gets this answer
+ *   PART_COUNTS   the shard's counts for scores. Only a question without them gets this answer
  *   PART_HITS     the number of matches, and the best hits (hits.h) up to the end
  *   PART_ROWS     the part of the pipeline (pipeline.h)
  *   PART_SUMS     the last failure's time, key and cause, and the sums (index_report.h)
