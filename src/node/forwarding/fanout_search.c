@@ -17,6 +17,7 @@
 #include "base/memory.h"
 #include "core/search/run/search_merge.h"
 #include "core/search/run/search_request.h"
+#include "core/store/features.h"
 #include "node/forwarding/catalog_words.h"
 #include "node/forwarding/destination.h"
 #include "node/worker/admission/search_reach.h"
@@ -81,6 +82,15 @@ static struct search_merge *merge_new(const struct node *node,
     return merge;
 }
 
+/* Shards of 0.5.0 cannot send the ranks and the contents of hits in separate rounds. */
+static void allow_pages(struct search_merge *merge, struct features *features) {
+    struct buffer ignored = BUFFER_EMPTY;
+    if (features_ask(features, FEATURES_DEFAULTS, &ignored) == FEATURES_GRANTED) {
+        search_merge_allow_pages(merge);
+    }
+    buffer_free(&ignored);
+}
+
 /* Plans the first round with the current topology. Returns false if the request has ended. */
 static bool begin(struct fanout *fanout) {
     struct search_fanout *own = own_of(fanout);
@@ -107,6 +117,7 @@ static bool begin(struct fanout *fanout) {
     own->is_first_round = needs_all;
     if (own->round == ROUND_MERGE) {
         own->merge = merge_new(node, &command);
+        allow_pages(own->merge, &node->features);
     }
     fanout->stage = STAGE_ASK;
     return true;
@@ -268,6 +279,7 @@ static bool end_merge_round(struct fanout *fanout) {
     struct search_merge *merge = own_of(fanout)->merge;
     for (uint32_t i = 0; i < fanout->questions_count; i++) {
         search_merge_add(merge, question_text(&fanout->questions[i]));
+        reply_clear(&fanout->questions[i].answer);
     }
     const enum search_round next = search_merge_end_round(merge);
     if (next == SEARCH_ROUND_NEXT) {
