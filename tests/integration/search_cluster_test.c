@@ -117,6 +117,22 @@ static void check_dialect(const struct world *world) {
     expect_prefix(node_ask(entry, "CONFIG SET search-default-dialect 1"), "+OK");
 }
 
+/* Once the cluster has agreed on its level, a shard is asked for the ranks of a late page, and then
+ * for its contents. */
+static void check_late_page(const struct world *world) {
+    const char *late = "FT.SEARCH items * SORTBY price LIMIT 55 2";
+    const struct reply_text wanted = node_ask(&world->single, late);
+    for (struct patience patience = PATIENCE;;) {
+        expect_prefix(node_ask(&world->nodes[LAST], "CONFIG RESETSTAT"), "+OK");
+        expect_prefix(node_ask(&world->nodes[FIRST], late), wanted.bytes);
+        const struct reply_text calls = node_ask(&world->nodes[LAST], "INFO commandstats");
+        if (strstr(calls.bytes, "ft.search:calls=2,") != nullptr) {
+            break;
+        }
+        patience_wait(&patience, "the last reply was '%s'", calls.bytes);
+    }
+}
+
 /* Each node gets a different definition of one name. All shards must then use the winner's, and
  * not that of the previous round. */
 static void check_concurrent_creates(const struct world *world) {
@@ -296,6 +312,7 @@ START_TEST(a_cluster_answers_like_one_server_through_faults_and_migrations) {
     faces_form(world.nodes, NODES, 3);
     check_results(&world);
     check_dialect(&world);
+    check_late_page(&world);
     check_concurrent_creates(&world);
     check_transactions(&world);
     check_restricted_user(&world);
