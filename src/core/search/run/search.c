@@ -65,6 +65,7 @@ struct search {
     enum phase phase;
     bool has_paused;      /* the stores may have changed since the search began */
     bool checks_keys;     /* the user may not read all keys of the index */
+    bool has_grown;       /* since the last check of the memory */
     size_t checked_bytes; /* the memory is checked again at this size */
 
     /* The place of count and scan. */
@@ -113,13 +114,16 @@ static size_t state_bytes(const struct search *search) {
            aggregate_page_bytes(search->page) + search->block_capacity * sizeof(*search->block);
 }
 
+/* Accounts for bytes that the search keeps. */
 static void charge_copy(struct search *search, size_t bytes) {
+    search->has_grown = true;
     search->host->work_left -= (int64_t)(bytes / SEARCH_COPIED_BYTES_PER_WORK);
 }
 
 /* Ends the search with an error if it has outgrown the memory that a reply may have. */
 static bool check_memory(struct search *search) {
     const size_t bytes = result_bytes(search);
+    search->has_grown = false;
     const bool is_too_large = search->reader.status == ROW_TOO_LARGE || search->output.lacks_memory;
     if (bytes < search->checked_bytes && !is_too_large) {
         return true;
@@ -135,7 +139,8 @@ static bool check_memory(struct search *search) {
 
 /* Whether this run may take up another row or hit. */
 static bool may_go_on(struct search *search) {
-    return check_memory(search) && search->host->work_left > 0 &&
+    const bool needs_check = search->has_grown || search->reader.status == ROW_TOO_LARGE;
+    return (!needs_check || check_memory(search)) && search->host->work_left > 0 &&
            search->awaited_count < SEARCH_AWAITED_VALUES_MAX;
 }
 
