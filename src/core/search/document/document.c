@@ -40,6 +40,11 @@ bool document_has_type(const struct index_definition *definition, const struct e
                                   : type == VALUE_HASH || type == VALUE_EXPIRING_HASH;
 }
 
+bool document_has_any_type(const struct entry *entry) {
+    const enum value_type type = value_type_of(entry);
+    return type == VALUE_JSON || type == VALUE_HASH || type == VALUE_EXPIRING_HASH;
+}
+
 static bool has_expired(const struct entry *entry, int64_t now_ms) {
     const int64_t expiry_ms = entry_expiry(entry);
     return expiry_ms != ENTRY_NO_EXPIRY && expiry_ms <= now_ms;

@@ -35,6 +35,8 @@ void document_free(struct document *document);
 
 /* Whether the entry has the definition's type. A cold value is not read. */
 bool document_has_type(const struct index_definition *definition, const struct entry *entry);
+/* Whether the entry has a type that some definition could have. */
+bool document_has_any_type(const struct entry *entry);
 /* Opens a hash or a JSON value as it is at `now_ms`. A value on disk is read at once. Returns false
  * if the key has expired, or all of its fields have. */
 bool document_open(struct document *document, struct store *store, const struct entry *entry,

@@ -76,7 +76,7 @@ static int64_t start(struct search_index *index, bool may_block) {
         cold_count(&space->figures.blocking_reads, (int64_t)fetch->count);
     }
     cold_errand_start(&fetch->errand, space,
-                      may_block ? (struct cold_waker){.wake = NULL} : index->waker);
+                      may_block ? (struct cold_waker){.wake = NULL} : index->shared->waker);
     return (int64_t)rank * LOOKUP_WORK;
 }
 

@@ -6,19 +6,19 @@
 #include "core/search/vectors/vector_column.h"
 #include "core/store/type.h"
 
-struct search_index *index_new(struct store *store, const struct index_wanted *wanted) {
-    const struct index_definition *definition = wanted->definition;
-    const size_t bits_bytes = (store->slot_count / 64 + 1) * sizeof(uint64_t);
+struct search_index *index_new(struct index_group *group, struct index_definition *definition) {
+    struct store *store = group->store;
     struct search_index *index =
         memory_alloc_zeroed(sizeof(*index) + definition->fields_count * sizeof(*index->fields));
     index->store = store;
-    index->definition = index_definition_hold(wanted->definition);
-    index->database = wanted->database;
+    index->definition = index_definition_hold(definition);
+    index->group = group;
+    index->database = group->database;
+    list_init(&index->link);
     index->vocabulary.secret = store->secret;
-    index->stale = memory_alloc_zeroed(bits_bytes);
-    index->replaced = memory_alloc_zeroed(bits_bytes);
-    index->hidden = memory_alloc_zeroed(bits_bytes);
-    index->clock_ms = store->now_ms;
+    index->occupied = slot_bits_new(store);
+    index->stale = slot_bits_new(store);
+    index->replaced = slot_bits_new(store);
     index_charge_begin(index);
     for (uint32_t i = 0; i < definition->fields_count; i++) {
         if (definition->fields[i].type == INDEX_VECTOR) {
@@ -27,10 +27,6 @@ struct search_index *index_new(struct store *store, const struct index_wanted *w
         }
     }
     index_charge_end(index);
-    if (store->hidden != NULL) {
-        index_follow_hiding(index);
-    }
-    index_note_all(index);
     return index;
 }
 
@@ -105,9 +101,9 @@ static bool free_step(struct store *store, void *large, size_t *elements) {
     index_definition_release(index->definition);
     buffer_free(&index->last_failure.key);
     buffer_free(&index->last_failure.cause);
-    memory_free(index->stale);
-    memory_free(index->replaced);
-    memory_free(index->hidden);
+    slot_bits_free(&index->occupied);
+    slot_bits_free(&index->stale);
+    slot_bits_free(&index->replaced);
     memory_free(index);
     return true;
 }
@@ -115,7 +111,10 @@ static bool free_step(struct store *store, void *large, size_t *elements) {
 void index_bury(struct search_index *index) {
     static const struct type buried_index = {.free = free_step};
     index_fetch_drop(index);
+    list_remove(&index->link);
     index->indexer = NULL;
+    index->shared = nullptr;
+    index->group = nullptr;
     struct store *store = index->store;
     size_t none = 0;
     if (!free_step(store, index, &none)) {

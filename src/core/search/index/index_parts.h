@@ -6,21 +6,29 @@
  *
  *   changed key, stale slot -> MARKED --+-> NONE, or DUE if something in the document will expire
  *                                       +-> COLD, if the value is on disk -> NONE or DUE
+ *   deleted or expired key  -> GONE   --+-> freed, after the next search_indexes_step()
+ *                                       +-> MARKED, if the key is created again before that
+ *
+ * A GONE row has no content, and only reserves its number. A row that no search can have seen is
+ * freed at once instead.
  *
  * Invariants
  *  1. A row is in the posting list of exactly the terms in its cells and of their stems, and in the
  *     sets of exactly the numbers in its cells. So it can be removed without the old value.
  *  2. Between operations, every term has a row.
  *  3. Any change of a row gives it, its page and the index a new version.
- *  4. A row is current unless it is MARKED or COLD, its due time has come, or its slot is stale.
+ *  4. A row is current unless it is MARKED or COLD, its due time has come, or its slot is stale
+ *     or waits for the group's rescan.
  */
 #ifndef TARN_SEARCH_INDEX_PARTS_H
 #define TARN_SEARCH_INDEX_PARTS_H
 
+#include "base/list.h"
 #include "core/search/index/search_index.h"
+#include "core/search/index/slot_bits.h"
 #include "core/search/index/vocabulary.h"
 
-enum row_queue { ROWS_MARKED, ROWS_COLD, ROWS_DUE, ROW_QUEUES, ROWS_NONE = ROW_QUEUES };
+enum row_queue { ROWS_MARKED, ROWS_COLD, ROWS_DUE, ROWS_GONE, ROW_QUEUES, ROWS_NONE = ROW_QUEUES };
 
 enum row_state { ROW_UNREAD, ROW_INDEXED, ROW_UNSUITABLE };
 
@@ -37,14 +45,15 @@ enum row_state { ROW_UNREAD, ROW_INDEXED, ROW_UNSUITABLE };
  * length plus 1, and its bytes in whole cells. */
 struct index_row {
     uint64_t version;
-    int64_t due_ms; /* the row's key in its queue; 0 unless that is ROWS_DUE */
+    uint64_t first_version;
+    int64_t queue_key; /* ROWS_DUE: the time. ROWS_GONE: index_shared.steps. Otherwise 0 */
     uint32_t key_length;
     uint32_t cells_count;
     uint32_t share_bytes; /* an estimate of the index's memory for this row */
     float words_weight;   /* of all words, by the weights of their fields */
     float frequency_max;  /* the same for the most frequent word or stem */
     uint16_t slot;
-    uint8_t queue : 2;
+    uint8_t queue : 3;
     uint8_t state : 2;
     bool is_hidden : 1;
     bool has_plain_numbers : 1; /* document_has_plain_numbers() */
@@ -60,16 +69,34 @@ union field_index {
     struct vector_column *vectors;
 };
 
+/* What the indexes of a store have in common. */
+struct index_shared {
+    struct list awake; /* the indexes that the next search_indexes_step() visits */
+    uint64_t steps;    /* the calls of search_indexes_step() */
+    struct cold_waker waker;
+    enum index_memory memory; /* see search_indexes_set_memory() */
+};
+
+/* How many slots and keys a group's filling has passed since the group was created. */
+struct fill_point {
+    uint64_t slots;
+    uint64_t keys;
+};
+
 struct search_index {
     struct store *store;
     struct index_definition *definition;
     struct indexer *indexer; /* shared with the store's other indexes */
+    struct index_shared *shared;
+    struct index_group *group;
+    struct list link; /* in shared.awake, or in the store's list of indexes with due rows */
+    bool is_awake;
     uint32_t database;
     uint64_t serial;
     uint64_t version;
+    uint64_t searched_version; /* at the last search_index_settle() that succeeded */
     size_t heap_bytes;
     size_t heap_began_bytes; /* of the store, at index_charge_begin() */
-    bool is_spare; /* it has followed its keys to another database, and may be adopted there */
 
     struct id_table rows;   /* a page's flags are its shown rows */
     struct pair_set places; /* the slot and hash of each row's key */
@@ -85,22 +112,16 @@ struct search_index {
         struct buffer cause;
     } last_failure; /* see struct index_failure */
 
-    /* These have a bit for each slot of the store. */
-    uint64_t *stale;    /* its rows must be checked */
-    uint64_t *replaced; /* it is stale, and its keys have changed without marks */
-    uint64_t *hidden;   /* as of the last index_follow_hiding() */
-    uint32_t stale_count;
-    struct slot_scan {
-        uint32_t slot;         /* relative to the store's first */
-        struct pair next_row;  /* in `places`; zeroed at first */
-        bool is_at_keys;       /* its rows have been checked */
-        uint64_t key_position; /* in the slot's table */
-    } scan;
-    enum index_memory store_memory; /* see search_indexes_set_memory() */
-    enum index_memory memory;       /* what applied to the last settling */
-    int64_t clock_ms;               /* the store's latest time */
+    struct slot_bits occupied; /* it may have rows */
+    struct slot_bits stale;    /* its rows must be checked */
+    struct slot_bits replaced; /* it is stale, and its keys may be gone */
+    struct row_check {
+        uint16_t slot;        /* a stale one, if there is any */
+        struct pair next_row; /* in `places`; zeroed at first */
+    } check;
+    struct fill_point filled_at; /* its round of filling ends there */
+    bool has_scanned_rows;       /* a scan has marked rows since the index was last settled */
     struct index_fetch *fetch;
-    struct cold_waker waker;
 
     struct {
         uint32_t row;
@@ -113,6 +134,15 @@ struct cell_run {
     const uint32_t *cells;
     size_t count;
 };
+
+/* Makes the next search_indexes_step() visit the index. */
+static inline void index_wake(struct search_index *index) {
+    if (!index->is_awake) {
+        index->is_awake = true;
+        list_remove(&index->link);
+        list_push_back(&index->shared->awake, &index->link);
+    }
+}
 
 static inline struct index_row *index_row_at(const struct search_index *index, uint32_t id) {
     return id_table_get(&index->rows, id);

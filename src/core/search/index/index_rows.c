@@ -41,10 +41,29 @@ uint32_t index_row_find(const struct search_index *index, const struct place *pl
     }
 }
 
-uint32_t index_row_add(struct search_index *index, const struct place *place) {
+static void enqueue(struct search_index *index, uint32_t id, enum row_queue queue, int64_t key) {
+    struct heap *heap = &index->store->heap;
+    struct index_row *row = index_row_at(index, id);
+    if (row->queue == queue && row->queue_key == key) {
+        return;
+    }
+    if (row->queue != ROWS_NONE) {
+        pair_set_remove(&index->queues[row->queue], heap,
+                        (struct pair){.key = (uint64_t)row->queue_key, .value = id});
+    }
+    row->queue = queue & 7U;
+    row->queue_key = key;
+    if (queue != ROWS_NONE) {
+        pair_set_add(&index->queues[queue], heap, (struct pair){.key = (uint64_t)key, .value = id});
+        index_wake(index);
+    }
+}
+
+/* Creates an unread row, which is in no queue. */
+static uint32_t add_row(struct search_index *index, const struct place *place) {
     struct heap *heap = &index->store->heap;
     struct index_row *row = heap_alloc(heap, index_row_bytes(0, place->key.length));
-    const struct index_row head = {.key_length = (uint32_t)place->key.length,
+    const struct index_row head = {.first_version = ++index->version, .key_length = (uint32_t)place->key.length,
                                    .slot = place->slot,
                                    .queue = ROWS_NONE,
                                    .state = ROW_UNREAD};
@@ -55,24 +74,52 @@ uint32_t index_row_add(struct search_index *index, const struct place *place) {
     const uint32_t id = id_table_add(&index->rows, heap, row);
     pair_set_add(&index->places, heap,
                  (struct pair){.key = index_place_key(place->slot, place->hash), .value = id});
-    index_row_follow_hiding(index, id);
-    index_row_touch(index, id);
+    slot_bits_set(&index->occupied, place->slot, true);
     return id;
 }
 
-void index_row_remove(struct search_index *index, uint32_t id) {
+void index_row_mark(struct search_index *index, const struct place *place, uint32_t id) {
+    index_charge_begin(index);
+    id = id == ID_NONE ? add_row(index, place) : id;
+    index_row_follow_hiding(index, id);
+    index_row_touch(index, id);
+    index_row_queue(index, id, ROWS_MARKED);
+    index_charge_end(index);
+}
+
+static void free_row(struct search_index *index, uint32_t id) {
     struct heap *heap = &index->store->heap;
     struct index_row *row = index_row_at(index, id);
-    ASSERT(row->state != ROW_INDEXED && row->cells_count == 0);
     const struct place place = place_of_row(index, id);
-    index_row_touch(index, id);
-    index_row_charge(index, row, 0);
-    index_row_set_state(index, id, ROW_UNREAD);
     index_row_queue(index, id, ROWS_NONE);
     pair_set_remove(&index->places, heap,
                     (struct pair){.key = index_place_key(place.slot, place.hash), .value = id});
     id_table_remove(&index->rows, heap, id);
     heap_free(heap, row, index_row_bytes(0, row->key_length));
+}
+
+void index_row_end(struct search_index *index, uint32_t id) {
+    struct index_row *row = index_row_at(index, id);
+    ASSERT(row->state != ROW_INDEXED && row->cells_count == 0);
+    index_row_touch(index, id);
+    index_row_charge(index, row, 0);
+    index_row_set_state(index, id, ROW_UNREAD);
+    if (row->first_version <= index->searched_version) {
+        enqueue(index, id, ROWS_GONE, (int64_t)index->shared->steps);
+    } else {
+        free_row(index, id);
+    }
+}
+
+bool index_row_free_gone(struct search_index *index) {
+    const struct pair_set *gone = &index->queues[ROWS_GONE];
+    if (pair_set_count(gone) == 0 || pair_set_first(gone).key == index->shared->steps) {
+        return false;
+    }
+    index_charge_begin(index);
+    free_row(index, pair_set_first(gone).value);
+    index_charge_end(index);
+    return true;
 }
 
 void index_row_touch(struct search_index *index, uint32_t id) {
@@ -112,26 +159,8 @@ void index_row_follow_hiding(struct search_index *index, uint32_t id) {
     }
 }
 
-static void enqueue(struct search_index *index, uint32_t id, enum row_queue queue, int64_t due_ms) {
-    struct heap *heap = &index->store->heap;
-    struct index_row *row = index_row_at(index, id);
-    if (row->queue == queue && row->due_ms == due_ms) {
-        return;
-    }
-    if (row->queue != ROWS_NONE) {
-        pair_set_remove(&index->queues[row->queue], heap,
-                        (struct pair){.key = (uint64_t)row->due_ms, .value = id});
-    }
-    row->queue = queue & 3U;
-    row->due_ms = due_ms;
-    if (queue != ROWS_NONE) {
-        pair_set_add(&index->queues[queue], heap,
-                     (struct pair){.key = (uint64_t)due_ms, .value = id});
-    }
-}
-
 void index_row_queue(struct search_index *index, uint32_t id, enum row_queue queue) {
-    ASSERT(queue != ROWS_DUE);
+    ASSERT(queue != ROWS_DUE && queue != ROWS_GONE);
     enqueue(index, id, queue, 0);
 }
 

@@ -42,10 +42,14 @@ const struct entry *index_entry_of_row(const struct search_index *index, uint32_
 
 /* Returns the row of the place's key in any state, or ID_NONE. */
 uint32_t index_row_find(const struct search_index *index, const struct place *place);
-/* Creates an unread row, which is in no queue. */
-uint32_t index_row_add(struct search_index *index, const struct place *place);
-/* Frees a row that is not indexed. */
-void index_row_remove(struct search_index *index, uint32_t id);
+/* Queues the row of the place's key as MARKED. With ID_NONE, creates the row. It charges the
+ * index itself. */
+void index_row_mark(struct search_index *index, const struct place *place, uint32_t id);
+/* Ends a row that is not indexed, because its key is gone. It is freed, or queued as GONE. */
+void index_row_end(struct search_index *index, uint32_t id);
+/* Frees the oldest GONE row if its number is no longer reserved, and returns whether it did. It
+ * charges the index itself. */
+bool index_row_free_gone(struct search_index *index);
 
 /* Gives the row a new version. */
 void index_row_touch(struct search_index *index, uint32_t id);
@@ -53,7 +57,7 @@ void index_row_touch(struct search_index *index, uint32_t id);
 void index_row_set_state(struct search_index *index, uint32_t id, enum row_state state);
 /* Hides or shows the row, as the store does with its slot. */
 void index_row_follow_hiding(struct search_index *index, uint32_t id);
-/* Moves the row to a queue other than ROWS_DUE. */
+/* Moves the row to a queue other than ROWS_DUE and ROWS_GONE. */
 void index_row_queue(struct search_index *index, uint32_t id, enum row_queue queue);
 /* Moves the row to ROWS_DUE, or with ENTRY_NO_EXPIRY to no queue. */
 void index_row_schedule(struct search_index *index, uint32_t id, int64_t due_ms);

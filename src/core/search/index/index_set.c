@@ -3,123 +3,208 @@
  * Only search_indexes_adopt() changes which indexes a database has. A flush empties them. A swap
  * empties them too, but keeps the old ones as spares in their keys' new database until the next
  * step, because the definitions usually follow the keys.
+ *
+ * A write, a search and a step of housekeeping visit only the indexes that they concern.
  */
+#include "base/compare.h"
+#include "core/search/index/index_group.h"
 #include "core/search/index/index_life.h"
 #include "core/search/index/index_upkeep.h"
 #include "core/search/index/indexer.h"
 
+#include <stdlib.h>
+
 struct index_set {
     struct store_indexes base;
-    struct search_index **indexes;
-    size_t count;
-    size_t next;     /* the index that the next step begins with */
-    int64_t idle_ms; /* a step has nothing to do before this time of the store */
+    struct index_shared shared;
     struct indexer *indexer;
-    struct cold_waker waker;
-    enum index_memory memory;
+    struct index_group **groups; /* sorted by database */
+    size_t count;
+    bool has_spares;
+    struct list timed; /* the indexes that are not awake, but have rows that will be due */
+    int64_t due_ms;    /* none of these rows is due before this time */
 };
 
 static struct index_set *set_of(const struct store *store) {
     return (struct index_set *)store->indexes;
 }
 
-/* Returns the set after a change that may need a step. */
-static struct index_set *set_woken(const struct store *store) {
-    set_of(store)->idle_ms = INT64_MIN;
-    return set_of(store);
+/* ---- groups ---- */
+
+/* Returns the position of the first group whose database is not less than this one. */
+static size_t group_position(const struct index_set *set, uint32_t database) {
+    size_t low = 0;
+    for (size_t high = set->count; low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        if (set->groups[middle]->database < database) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
 }
 
-static struct search_index *create(struct store *store, const struct index_wanted *wanted) {
-    struct search_index *index = index_new(store, wanted);
-    index->indexer = set_of(store)->indexer;
-    index->waker = set_of(store)->waker;
-    index->store_memory = set_of(store)->memory;
-    index->serial = random_next(&store->random);
-    return index;
+static struct index_group *find_group(const struct index_set *set, uint32_t database) {
+    const size_t position = group_position(set, database);
+    return position < set->count && set->groups[position]->database == database
+               ? set->groups[position]
+               : nullptr;
 }
 
-/* Returns a new index with the same database and definition. */
-static struct search_index *create_like(const struct search_index *index) {
-    return create(index->store, &(struct index_wanted){.database = index->database,
-                                                       .definition = index->definition});
+static struct index_group *obtain_group(struct store *store, uint32_t database) {
+    struct index_set *set = set_of(store);
+    const size_t position = group_position(set, database);
+    if (find_group(set, database) == nullptr) {
+        constexpr size_t cell_bytes = sizeof(struct index_group *);
+        set->groups = memory_realloc(set->groups, (set->count + 1) * cell_bytes);
+        memmove(&set->groups[position + 1], &set->groups[position],
+                (set->count++ - position) * cell_bytes);
+        set->groups[position] = index_group_new(store, database);
+    }
+    return set->groups[position];
 }
 
-static void drop_spares(struct index_set *set) {
+static void free_empty_groups(struct index_set *set) {
     size_t kept = 0;
     for (size_t i = 0; i < set->count; i++) {
-        if (set->indexes[i]->is_spare) {
-            index_bury(set->indexes[i]);
+        if (set->groups[i]->count == 0) {
+            index_group_free(set->groups[i]);
         } else {
-            set->indexes[kept++] = set->indexes[i];
+            set->groups[kept++] = set->groups[i];
         }
     }
     set->count = kept;
 }
 
+/* Returns a new index, which the caller adds to the group. */
+static struct search_index *create(struct index_group *group, struct index_definition *definition) {
+    struct index_set *set = set_of(group->store);
+    struct search_index *index = index_new(group, definition);
+    index->indexer = set->indexer;
+    index->shared = &set->shared;
+    index->serial = random_next(&group->store->random);
+    index_group_fill(group, index);
+    return index;
+}
+
+/* Buries the group's indexes from this position on, except for those that have been taken. */
+static void bury_from(struct index_group *group, size_t first) {
+    for (size_t i = first; i < group->count; i++) {
+        if (group->indexes[i] != nullptr) {
+            index_bury(group->indexes[i]);
+        }
+    }
+    group->count = first;
+    group->named_count = SMALLER(group->named_count, first);
+}
+
+static void drop_spares(struct index_set *set) {
+    if (!set->has_spares) {
+        return;
+    }
+    set->has_spares = false;
+    for (size_t i = 0; i < set->count; i++) {
+        bury_from(set->groups[i], set->groups[i]->named_count);
+        index_group_note_members(set->groups[i]);
+    }
+    free_empty_groups(set);
+}
+
 /* ---- hooks ---- */
 
 static void after_key(const struct place *place, const struct key_change *change) {
-    struct index_set *set = set_of(place->store);
-    for (size_t i = 0; i < set->count; i++) {
-        struct search_index *index = set->indexes[i];
-        if (index->database == place->database &&
-            index_definition_covers(index->definition, place->key)) {
-            index_note_key(index, place, change);
-            set->idle_ms = INT64_MIN;
-        }
+    struct index_group *group = find_group(set_of(place->store), place->database);
+    if (group == nullptr) {
+        return;
+    }
+    for (const struct prefix_entry *entry = index_group_covering(group, place->key);
+         entry != nullptr; entry = entry->next) {
+        index_note_key(entry->index, place, change);
     }
 }
 
 static void after_slot(struct store *store, uint32_t database, uint16_t slot) {
-    const struct index_set *set = set_woken(store);
-    for (size_t i = 0; i < set->count; i++) {
-        if (set->indexes[i]->database == database) {
-            index_note_slot(set->indexes[i], slot);
-        }
+    struct index_group *group = find_group(set_of(store), database);
+    if (group != nullptr) {
+        index_group_note_slot(group, slot);
     }
 }
 
 static void after_flush(struct store *store, uint32_t database) {
-    struct index_set *set = set_woken(store);
-    for (size_t i = 0; i < set->count; i++) {
-        struct search_index *old = set->indexes[i];
-        if (old->database == database) {
-            set->indexes[i] = create_like(old);
-            set->indexes[i]->is_spare = old->is_spare;
-            index_bury(old);
-        }
+    struct index_group *group = find_group(set_of(store), database);
+    if (group == nullptr) {
+        return;
     }
+    for (size_t i = 0; i < group->count; i++) {
+        struct search_index *old = group->indexes[i];
+        group->indexes[i] = create(group, old->definition);
+        index_bury(old);
+    }
+    index_group_note_members(group);
+}
+
+/* Makes the group's indexes spares, and gives it new ones with the definitions of `others`. */
+static void replace_named(struct index_group *group, struct search_index *const *others,
+                          size_t count) {
+    struct search_index **indexes =
+        memory_alloc((count + group->count + 1) * sizeof(struct search_index *));
+    for (size_t i = 0; i < count; i++) {
+        indexes[i] = create(group, others[i]->definition);
+    }
+    for (size_t i = 0; i < group->count; i++) {
+        indexes[count + i] = group->indexes[i];
+        indexes[count + i]->database = group->database;
+    }
+    group->indexes = indexes;
+    group->named_count = count;
+    group->count += count;
+    index_group_note_members(group);
+    index_group_follow_hiding(group);
 }
 
 static void after_swap(struct store *store, uint32_t first, uint32_t second) {
+    struct index_set *set = set_of(store);
     if (first == second) {
         return;
     }
-    struct index_set *set = set_woken(store);
     drop_spares(set);
-    set->indexes = memory_realloc(set->indexes, 2 * set->count * sizeof(struct search_index *));
-    for (size_t i = 0, count = set->count; i < count; i++) {
-        struct search_index *index = set->indexes[i];
-        if (index->database == first || index->database == second) {
-            set->indexes[set->count++] = create_like(index);
-            index->database = index->database == first ? second : first;
-            index->is_spare = true;
-            index_follow_hiding(index);
-        }
-    }
+    struct index_group *one = obtain_group(store, first);
+    struct index_group *other = obtain_group(store, second);
+    const size_t positions[] = {group_position(set, first), group_position(set, second)};
+    set->groups[positions[0]] = other;
+    set->groups[positions[1]] = one;
+    one->database = second;
+    other->database = first;
+    struct search_index **old[] = {one->indexes, other->indexes};
+    const size_t counts[] = {one->count, other->count};
+    replace_named(one, old[1], counts[1]);
+    replace_named(other, old[0], counts[0]);
+    memory_free(old[0]);
+    memory_free(old[1]);
+    set->has_spares = true;
 }
 
 static void after_hiding(struct store *store) {
-    const struct index_set *set = set_woken(store);
+    const struct index_set *set = set_of(store);
     for (size_t i = 0; i < set->count; i++) {
-        index_follow_hiding(set->indexes[i]);
+        index_group_follow_hiding(set->groups[i]);
     }
+}
+
+static bool relocate_group(const struct index_group *group, struct relocation *relocation) {
+    for (uint64_t i = relocation_resume(relocation); i < group->count; i++) {
+        if (!index_relocate(group->indexes[i], relocation)) {
+            return relocation_suspend(relocation, i);
+        }
+    }
+    return true;
 }
 
 static bool relocate_all(struct store *store, struct relocation *relocation) {
     const struct index_set *set = set_of(store);
     for (uint64_t i = relocation_resume(relocation); i < set->count; i++) {
-        if (!index_relocate(set->indexes[i], relocation)) {
+        if (!relocate_group(set->groups[i], relocation)) {
             return relocation_suspend(relocation, i);
         }
     }
@@ -129,12 +214,13 @@ static bool relocate_all(struct store *store, struct relocation *relocation) {
 static void drop_all(struct store *store) {
     struct index_set *set = set_of(store);
     for (size_t i = 0; i < set->count; i++) {
-        index_bury(set->indexes[i]);
+        bury_from(set->groups[i], 0);
     }
+    free_empty_groups(set);
     indexer_free(set->indexer);
-    memory_free(set->indexes);
+    memory_free(set->groups);
     memory_free(set);
-    store->indexes = NULL;
+    store->indexes = nullptr;
 }
 
 static const struct index_hooks hooks = {
@@ -147,116 +233,178 @@ static const struct index_hooks hooks = {
     .drop_all = drop_all,
 };
 
-/* ---- what search_index.h offers ---- */
+/* ---- adoption ---- */
 
-/* Takes the first index that is as wanted out of the set, and leaves NULL. A spare comes before the
- * index that replaced another one. Returns NULL if there is none. */
-static struct search_index *take_equal(struct index_set *set, const struct index_wanted *wanted) {
-    for (size_t i = 0; i < set->count; i++) {
-        struct search_index *index = set->indexes[i];
-        if (index != NULL && index->database == wanted->database &&
-            span_equal(index->definition->name, wanted->definition->name) &&
-            span_equal(index->definition->source, wanted->definition->source)) {
-            set->indexes[i] = NULL;
-            index->is_spare = false;
+/* Advances through indexes that are sorted by name, up to the position `end`. If one has this
+ * definition, takes it out of the group and returns it. Otherwise returns null. */
+static struct search_index *take_equal(struct index_group *group, size_t *next, size_t end,
+                                       const struct index_definition *definition) {
+    for (; *next < end; ++*next) {
+        struct search_index *index = group->indexes[*next];
+        const bool is_same = index->definition == definition;
+        const int order = is_same ? 0 : span_compare(index->definition->name, definition->name);
+        if (order > 0) {
+            break;
+        }
+        if (is_same || (order == 0 && span_equal(index->definition->source, definition->source))) {
+            group->indexes[(*next)++] = nullptr;
             return index;
         }
     }
-    return NULL;
+    return nullptr;
+}
+
+/* A spare is preferred, because it has the rows of the keys that are now in the database. */
+static void adopt_in_group(struct index_group *group, const struct index_wanted *wanted,
+                           size_t count) {
+    struct search_index **indexes = memory_alloc((count + 1) * sizeof(struct search_index *));
+    size_t named = 0;
+    size_t spare = group->named_count;
+    for (size_t i = 0; i < count; i++) {
+        struct index_definition *definition = wanted[i].definition;
+        ASSERT(i == 0 || span_compare(wanted[i - 1].definition->name, definition->name) < 0);
+        indexes[i] = take_equal(group, &spare, group->count, definition);
+        if (indexes[i] == nullptr) {
+            indexes[i] = take_equal(group, &named, group->named_count, definition);
+        }
+        if (indexes[i] == nullptr) {
+            indexes[i] = create(group, definition);
+        }
+    }
+    bury_from(group, 0);
+    memory_free(group->indexes);
+    group->indexes = indexes;
+    group->count = group->named_count = count;
+    index_group_note_members(group);
 }
 
 void search_indexes_adopt(struct store *store, const struct index_wanted *wanted, size_t count) {
     if (count == 0) {
-        if (store->indexes != NULL) {
+        if (store->indexes != nullptr) {
             drop_all(store);
         }
         return;
     }
-    if (store->indexes == NULL) {
-        struct index_set *first = memory_alloc_zeroed(sizeof(*first));
-        first->base.hooks = &hooks;
-        first->indexer = indexer_new();
+    if (store->indexes == nullptr) {
+        struct index_set *first = memory_alloc(sizeof(*first));
+        *first = (struct index_set){
+            .base.hooks = &hooks, .indexer = indexer_new(), .due_ms = INT64_MAX};
+        list_init(&first->shared.awake);
+        list_init(&first->timed);
         store->indexes = &first->base;
     }
-    struct index_set *set = set_woken(store);
-    struct search_index **indexes = memory_alloc(count * sizeof(struct search_index *));
+    struct index_set *set = set_of(store);
     for (size_t i = 0; i < count; i++) {
         ASSERT(wanted[i].database < store->database_count);
-        indexes[i] = take_equal(set, &wanted[i]);
-        indexes[i] = indexes[i] != NULL ? indexes[i] : create(store, &wanted[i]);
-    }
-    for (size_t i = 0; i < set->count; i++) {
-        if (set->indexes[i] != NULL) {
-            index_bury(set->indexes[i]);
+        if (i == 0 || wanted[i].database != wanted[i - 1].database) {
+            obtain_group(store, wanted[i].database);
         }
     }
-    memory_free(set->indexes);
-    set->indexes = indexes;
-    set->count = count;
+    size_t end = 0;
+    for (size_t i = 0; i < set->count; i++) {
+        const size_t first = end;
+        while (end < count && wanted[end].database == set->groups[i]->database) {
+            end++;
+        }
+        adopt_in_group(set->groups[i], wanted + first, end - first);
+    }
+    ASSERT(end == count);
+    set->has_spares = false;
+    free_empty_groups(set);
 }
 
+/* ---- housekeeping ---- */
+
 void search_indexes_set_waker(struct store *store, struct cold_waker waker) {
-    struct index_set *set = set_of(store);
-    if (set != NULL && set->waker.context != waker.context) {
-        set->waker = waker;
-        for (size_t i = 0; i < set->count; i++) {
-            set->indexes[i]->waker = waker;
-        }
+    if (store->indexes != nullptr) {
+        set_of(store)->shared.waker = waker;
     }
 }
 
 void search_indexes_set_memory(struct store *store, enum index_memory memory) {
-    struct index_set *set = set_of(store);
-    if (set != NULL && set->memory != memory) {
-        set->memory = memory;
-        for (size_t i = 0; i < set->count; i++) {
-            set->indexes[i]->store_memory = memory;
+    if (store->indexes != nullptr) {
+        set_of(store)->shared.memory = memory;
+    }
+}
+
+static void wake_due(struct index_set *set, int64_t now_ms) {
+    set->due_ms = INT64_MAX;
+    for (struct list *link = set->timed.next; link != &set->timed;) {
+        struct search_index *index = LIST_ENTRY(link, struct search_index, link);
+        const int64_t due_ms = index_first_due_ms(index);
+        link = link->next;
+        if (due_ms <= now_ms) {
+            index_wake(index);
+        } else {
+            set->due_ms = SMALLER(set->due_ms, due_ms);
         }
     }
 }
 
+/* Steps ignore an idle index, which is in no list, until it changes or a row is due. */
+static void suspend(struct index_set *set, struct search_index *index) {
+    const int64_t due_ms = index_first_due_ms(index);
+    index->is_awake = false;
+    if (due_ms != INT64_MAX) {
+        list_push_back(&set->timed, &index->link);
+        set->due_ms = SMALLER(set->due_ms, due_ms);
+    }
+}
+
+/* The indexes take turns. One that waits for the disk or for memory stays awake. */
 bool search_indexes_step(struct store *store, int64_t *work_left) {
     struct index_set *set = set_of(store);
-    if (set == NULL || store->now_ms < set->idle_ms) {
+    if (set == nullptr) {
         return false;
     }
+    set->shared.steps++;
     drop_spares(set);
-    const size_t first = set->next;
-    bool has_work = false;
-    set->idle_ms = INT64_MAX;
-    for (size_t i = 0; i < set->count; i++) {
-        struct search_index *index = set->indexes[(first + i) % set->count];
-        bool is_settled = false;
-        if (*work_left > 0) {
-            is_settled = search_index_settle(index, store->now_ms, work_left);
-            set->next = (first + i + 1) % set->count;
+    if (store->now_ms >= set->due_ms) {
+        wake_due(set, store->now_ms);
+    }
+    struct list waiting;
+    list_init(&waiting);
+    while (*work_left > 0 && !list_is_empty(&set->shared.awake)) {
+        struct search_index *index =
+            LIST_ENTRY(list_pop_front(&set->shared.awake), struct search_index, link);
+        if (index_maintain(index, work_left)) {
+            suspend(set, index);
+        } else {
+            list_push_back(*work_left > 0 ? &waiting : &set->shared.awake, &index->link);
         }
-        const int64_t work_ms = index_next_work_ms(index);
-        has_work |= work_ms <= store->now_ms;
-        /* An index that waits for the disk or for memory is looked at in every step. */
-        const int64_t idle_ms = is_settled ? work_ms : INT64_MIN;
-        set->idle_ms = idle_ms < set->idle_ms ? idle_ms : set->idle_ms;
+    }
+    const bool has_work = !list_is_empty(&set->shared.awake);
+    while (!list_is_empty(&waiting)) {
+        list_push_back(&set->shared.awake, list_pop_front(&waiting));
     }
     return has_work;
 }
 
+/* ---- lookups ---- */
+
+static int compare_name(const void *name, const void *index) {
+    return span_compare(*(const struct span *)name,
+                        (*(struct search_index *const *)index)->definition->name);
+}
+
 struct search_index *search_index_find(const struct store *store, uint32_t database,
                                        struct span name) {
-    const struct index_set *set = set_of(store);
-    for (size_t i = 0; set != NULL && i < set->count; i++) {
-        struct search_index *index = set->indexes[i];
-        if (index->database == database && !index->is_spare &&
-            span_equal(index->definition->name, name)) {
-            return index;
-        }
+    const struct index_group *group =
+        store->indexes == nullptr ? nullptr : find_group(set_of(store), database);
+    if (group == nullptr) {
+        return nullptr;
     }
-    return NULL;
+    struct search_index *const *found = bsearch(&name, group->indexes, group->named_count,
+                                                sizeof(struct search_index *), compare_name);
+    return found == nullptr ? nullptr : *found;
 }
 
 void search_indexes_count(const struct store *store, struct index_statistics *sum) {
     const struct index_set *set = set_of(store);
-    for (size_t i = 0; set != NULL && i < set->count; i++) {
-        search_index_count(set->indexes[i], sum);
+    for (size_t i = 0; set != nullptr && i < set->count; i++) {
+        for (size_t j = 0; j < set->groups[i]->count; j++) {
+            search_index_count(set->groups[i]->indexes[j], sum);
+        }
     }
 }
 
@@ -265,9 +413,10 @@ void search_indexes_visit(const struct store *store,
                                         const struct search_index *index),
                           void *context) {
     const struct index_set *set = set_of(store);
-    for (size_t i = 0; set != NULL && i < set->count; i++) {
-        if (!set->indexes[i]->is_spare) {
-            visit(context, set->indexes[i]->database, set->indexes[i]);
+    for (size_t i = 0; set != nullptr && i < set->count; i++) {
+        const struct index_group *group = set->groups[i];
+        for (size_t j = 0; j < group->named_count; j++) {
+            visit(context, group->database, group->indexes[j]);
         }
     }
 }

@@ -4,18 +4,19 @@
 #include "base/logger.h"
 #include "core/search/document/document.h"
 #include "core/search/index/index_fetch.h"
+#include "core/search/index/index_group.h"
 #include "core/search/index/index_rows.h"
 #include "core/search/index/indexer.h"
 #include "core/search/syntax/syntax_error.h"
 #include "core/store/hash/expiring_value.h"
-#include "core/store/hidden_slots.h"
 
+constexpr int64_t INDEX_WORK = 10;
+constexpr int64_t GONE_ROW_WORK = 50;
+constexpr int GONE_ROWS_PER_WRITE = 2;
 #define SLOT_WORK 5
 #define KEY_WORK 5
 #define LOOKUP_WORK 30
 #define DUE_ROWS_PER_NEW_ROW 2
-/* If the store's time goes back by more than this, the clock has been set. */
-#define CLOCK_STEP_MS 1000
 /* Filling leaves this much memory available, so that clients can connect and drop the index. */
 #define AVAILABLE_BYTES_MIN ((size_t)40 * 1024 * 1024)
 
@@ -23,7 +24,7 @@ static uint64_t queued(const struct search_index *index, enum row_queue queue) {
     return pair_set_count(&index->queues[queue]);
 }
 
-static int64_t first_due_ms(const struct search_index *index) {
+int64_t index_first_due_ms(const struct search_index *index) {
     return queued(index, ROWS_DUE) == 0 ? INT64_MAX
                                         : (int64_t)pair_set_first(&index->queues[ROWS_DUE]).key;
 }
@@ -53,25 +54,6 @@ static int64_t refresh_first(struct search_index *index, enum row_queue queue, i
     return indexer_read(index, id, &(struct indexer_input){.entry = entry, .now_ms = now_ms});
 }
 
-/* Marks a key's row. With ID_NONE, the row is created. */
-static void mark(struct search_index *index, const struct place *place, uint32_t id) {
-    index_charge_begin(index);
-    id = id == ID_NONE ? index_row_add(index, place) : id;
-    index_row_touch(index, id);
-    index_row_queue(index, id, ROWS_MARKED);
-    index_charge_end(index);
-}
-
-/* Keys and fields that had expired are valid again if the clock is set back. */
-static void follow_clock(struct search_index *index) {
-    const int64_t now_ms = index->store->now_ms;
-    if (now_ms < index->clock_ms - CLOCK_STEP_MS) {
-        index_note_all(index);
-        index->clock_ms = now_ms;
-    }
-    index->clock_ms = now_ms > index->clock_ms ? now_ms : index->clock_ms;
-}
-
 static bool has_identifier(const struct index_definition *definition, struct span identifier) {
     for (uint32_t i = 0; i < definition->fields_count; i++) {
         if (span_equal(definition->fields[i].identifier, identifier)) {
@@ -88,7 +70,7 @@ static bool apply_unread(struct search_index *index, uint32_t id, const struct e
     if (row->queue == ROWS_MARKED) {
         return true;
     }
-    if (row->queue == ROWS_COLD || row->has_expiring_fields || change->kind == KEY_CHANGE_ANY) {
+    if (row->queue == ROWS_COLD || row->queue == ROWS_GONE || row->has_expiring_fields || change->kind == KEY_CHANGE_ANY) {
         return false;
     }
     if (change->kind == KEY_CHANGE_FIELD) {
@@ -104,8 +86,13 @@ static bool apply_unread(struct search_index *index, uint32_t id, const struct e
  * writes, and the next search would have to remove all of these rows. */
 static void refresh_due(struct search_index *index) {
     const int64_t now_ms = index->store->now_ms;
-    for (int i = 0; i < DUE_ROWS_PER_NEW_ROW && first_due_ms(index) <= now_ms; i++) {
+    for (int i = 0; i < DUE_ROWS_PER_NEW_ROW && index_first_due_ms(index) <= now_ms; i++) {
         refresh_first(index, ROWS_DUE, now_ms, true);
+    }
+}
+
+static void free_few_gone(struct search_index *index) {
+    for (int i = 0; i < GONE_ROWS_PER_WRITE && index_row_free_gone(index); i++) {
     }
 }
 
@@ -116,98 +103,40 @@ void index_note_key(struct search_index *index, const struct place *place,
     if (entry == NULL) {
         if (id != ID_NONE) {
             indexer_remove(index, id);
+            free_few_gone(index);
         }
     } else if (id != ID_NONE && apply_unread(index, id, entry, change)) {
         index_row_touch(index, id);
     } else {
-        follow_clock(index);
+        index_group_follow_clock(index->group);
         if (id == ID_NONE) {
             refresh_due(index);
+            free_few_gone(index);
         }
         if (queued(index, ROWS_MARKED) >= INDEX_MARKS_MAX) {
             refresh_first(index, ROWS_MARKED, index->store->now_ms, true);
         }
-        mark(index, place, id);
+        index_row_mark(index, place, id);
     }
 }
 
 /* ---- stale slots ---- */
 
-static bool has_bit(const uint64_t *bits, uint32_t slot) {
-    return (bits[slot / 64] >> slot % 64 & 1) != 0;
-}
-
-static void flip_bit(uint64_t *bits, uint32_t slot) {
-    bits[slot / 64] ^= UINT64_C(1) << slot % 64;
-}
-
-/* Makes a slot stale, and starts its scan again. The slot is relative to the store's first. */
-static void make_stale(struct search_index *index, uint32_t slot) {
-    if (!has_bit(index->stale, slot)) {
-        flip_bit(index->stale, slot);
-        index->stale_count++;
-    }
-    if (index->scan.slot == slot) {
-        index->scan = (struct slot_scan){.slot = slot};
+static void end_check(struct search_index *index) {
+    const uint16_t slot = index->check.slot;
+    slot_bits_set(&index->replaced, slot, false);
+    slot_bits_set(&index->stale, slot, false);
+    if (index->stale.count > 0) {
+        index->check = (struct row_check){.slot = slot_bits_seek(&index->stale, slot)};
     }
 }
 
-void index_note_slot(struct search_index *index, uint16_t slot) {
-    const uint32_t relative = slot - index->store->slot_first;
-    make_stale(index, relative);
-    if (!has_bit(index->replaced, relative)) {
-        flip_bit(index->replaced, relative);
-    }
-}
-
-void index_note_all(struct search_index *index) {
-    for (uint32_t slot = 0; (slot = store_next_slot(index->store, index->database, slot)) < SLOTS;
-         slot++) {
-        index_note_slot(index, (uint16_t)slot);
-    }
-}
-
-void index_follow_hiding(struct search_index *index) {
-    const struct store *store = index->store;
-    for (uint32_t i = 0; i < store->slot_count; i++) {
-        const uint16_t slot = (uint16_t)(store->slot_first + i);
-        if (store_hides(store, index->database, slot) != has_bit(index->hidden, i)) {
-            flip_bit(index->hidden, i);
-            const struct table *table = store_table(store, index->database, slot);
-            if (table != NULL && table->element_count > 0) {
-                make_stale(index, i);
-            }
-        }
-    }
-}
-
-/* Moves the scan to the next stale slot, unless it is in one. There must be one. */
-static void seek_stale(struct search_index *index) {
-    uint32_t slot = index->scan.slot;
-    while (!has_bit(index->stale, slot)) {
-        slot = index->stale[slot / 64] >> slot % 64 == 0 ? (slot / 64 + 1) * 64 : slot + 1;
-        slot = slot < index->store->slot_count ? slot : 0;
-    }
-    if (slot != index->scan.slot) {
-        index->scan = (struct slot_scan){.slot = slot};
-    }
-}
-
-static void end_scan(struct search_index *index) {
-    const uint32_t slot = index->scan.slot;
-    if (has_bit(index->replaced, slot)) {
-        flip_bit(index->replaced, slot);
-    }
-    flip_bit(index->stale, slot);
-    index->stale_count--;
-    index->scan = (struct slot_scan){.slot = slot};
-}
-
-/* Hides or shows the slot's next rows. In a replaced slot, removes the first one whose key is
- * gone. */
-static int64_t scan_rows(struct search_index *index, uint16_t slot) {
-    struct pair *next = &index->scan.next_row;
-    const bool is_replaced = has_bit(index->replaced, index->scan.slot);
+/* Hides or shows the next rows of a stale slot. In a replaced slot, removes the first one whose key
+ * is gone. */
+static int64_t check_rows(struct search_index *index) {
+    const uint16_t slot = index->check.slot;
+    struct pair *next = &index->check.next_row;
+    const bool is_replaced = slot_bits_have(&index->replaced, slot);
     next->key = next->key == 0 ? index_place_key(slot, 0) : next->key;
     const struct pair_run run = pair_set_read(&index->places, pair_set_rank(&index->places, *next));
     int64_t work = SLOT_WORK;
@@ -221,89 +150,43 @@ static int64_t scan_rows(struct search_index *index, uint16_t slot) {
             return work + indexer_remove(index, id);
         }
     }
-    index->scan.is_at_keys = run.count == 0 || i < run.count;
-    if (index->scan.is_at_keys && !is_replaced) {
-        end_scan(index);
+    if (run.count == 0 || i < run.count) {
+        end_check(index);
     }
     return work;
 }
 
-struct key_scan {
-    struct search_index *index;
-    uint16_t slot;
-    int64_t work;
-};
-
-static void scan_key(void *element, void *context) {
-    struct key_scan *scan = context;
-    struct search_index *index = scan->index;
-    const struct span key = entry_key(element);
-    scan->work += KEY_WORK;
-    if (document_has_type(index->definition, element) &&
-        index_definition_covers(index->definition, key)) {
-        const struct place place = index_place_of(index, scan->slot, key);
-        mark(index, &place, index_row_find(index, &place));
-        scan->work += LOOKUP_WORK;
-    }
-}
-
-/* Marks the keys of the slot's next bucket. After the last one, the slot is no longer stale. */
-static int64_t scan_keys(struct search_index *index, uint16_t slot) {
-    const struct table *table = store_table(index->store, index->database, slot);
-    struct key_scan scan = {.index = index, .slot = slot, .work = SLOT_WORK};
-    index->scan.key_position =
-        table == NULL ? 0 : table_scan(table, index->scan.key_position, scan_key, &scan);
-    if (index->scan.key_position == 0) {
-        end_scan(index);
-    }
-    return scan.work;
-}
-
-static int64_t scan_step(struct search_index *index) {
-    seek_stale(index);
-    const uint16_t slot = (uint16_t)(index->store->slot_first + index->scan.slot);
-    return index->scan.is_at_keys ? scan_keys(index, slot) : scan_rows(index, slot);
+/* Returns the rows that a scan has marked and that are not indexed yet, at most. */
+static uint64_t scanned_rows(const struct search_index *index) {
+    return index->has_scanned_rows ? queued(index, ROWS_MARKED) + queued(index, ROWS_COLD) : 0;
 }
 
 uint64_t index_keys_to_scan(const struct search_index *index) {
-    uint64_t keys = queued(index, ROWS_COLD);
-    for (uint32_t i = 0, left = index->stale_count; left > 0; i++) {
-        if (has_bit(index->replaced, i)) {
-            const struct table *table = store_table(index->store, index->database,
-                                                    (uint16_t)(index->store->slot_first + i));
-            keys += table == NULL ? 0 : table->element_count;
-        }
-        left -= has_bit(index->stale, i);
-    }
-    return keys;
+    return index_unscanned_keys(index) +
+           (index->has_scanned_rows ? scanned_rows(index) : queued(index, ROWS_COLD));
 }
 
 /* ---- settling ---- */
 
 /* Returns the state of memory for one settling. A caller that may block cannot wait for memory. */
 static enum index_memory memory_for(const struct search_index *index, bool may_block) {
-    if (index->stale_count == 0) {
-        return INDEX_MEMORY_AVAILABLE;
-    }
+    const enum index_memory memory = index->shared->memory;
     if (may_block) {
-        return index->store_memory == INDEX_MEMORY_LACKING ? INDEX_MEMORY_LACKING
+        return memory == INDEX_MEMORY_LACKING ? INDEX_MEMORY_LACKING
                                                            : INDEX_MEMORY_AVAILABLE;
     }
-    return headroom_fits(AVAILABLE_BYTES_MIN) ? index->store_memory : INDEX_MEMORY_LACKING;
+    return headroom_fits(AVAILABLE_BYTES_MIN) ? memory : INDEX_MEMORY_LACKING;
 }
 
-/* Whether the scan has come to keys that it must not take up now. */
-static bool scan_needs_memory(const struct search_index *index) {
-    if (index->memory == INDEX_MEMORY_AVAILABLE || !index->scan.is_at_keys) {
-        return false;
-    }
-    const struct table *table = store_table(
-        index->store, index->database, (uint16_t)(index->store->slot_first + index->scan.slot));
-    return table != NULL && table->element_count > 0;
+/* Whether the index has come to existing keys that it must not index now. */
+static bool needs_memory(const struct search_index *index) {
+    return index->group->memory != INDEX_MEMORY_AVAILABLE &&
+           (scanned_rows(index) > 0 ||
+            (index_awaits_scan(index) && index_group_is_at_keys(index->group)));
 }
 
 bool search_index_lacks_memory(const struct search_index *index) {
-    return index->memory == INDEX_MEMORY_LACKING && scan_needs_memory(index);
+    return index->group->memory == INDEX_MEMORY_LACKING && needs_memory(index);
 }
 
 /* Logs the first pause. The stores share the definition, so only one of them does. */
@@ -318,46 +201,74 @@ static void warn_if_paused(const struct search_index *index) {
 
 /* The scan goes on while a fetch is read, until it has found the rows of the next one. */
 static bool may_scan(const struct search_index *index) {
-    return index->stale_count > 0 &&
-           queued(index, ROWS_COLD) < (uint64_t)2 * INDEX_FETCH_ROWS_MAX &&
-           !scan_needs_memory(index);
+    return index_awaits_scan(index) && !needs_memory(index) &&
+           queued(index, ROWS_COLD) < (uint64_t)2 * INDEX_FETCH_ROWS_MAX;
 }
 
-int64_t index_next_work_ms(const struct search_index *index) {
-    const bool can_work = queued(index, ROWS_MARKED) > 0 || may_scan(index) ||
-                          (queued(index, ROWS_COLD) > 0 && !index_fetch_is_waiting(index));
-    return can_work ? INT64_MIN : first_due_ms(index);
+/* Whether marked and cold rows may be read. Those of writes need no free memory. */
+static bool may_read(const struct search_index *index) {
+    return !index->has_scanned_rows || index->group->memory == INDEX_MEMORY_AVAILABLE;
 }
 
-bool search_index_settle(struct search_index *index, int64_t due_ms, int64_t *work_left) {
+/* Indexes up to `free_marks` marked rows without counting their work. */
+static bool settle(struct search_index *index, int64_t due_ms, int64_t *work_left, int free_marks) {
     const bool may_block = *work_left > SEARCH_WORK_UNLIMITED / 2;
     const int64_t now_ms = due_ms > index->store->now_ms ? due_ms : index->store->now_ms;
-    follow_clock(index);
-    index->memory = memory_for(index, may_block);
-    /* The marks of writes cost the caller nothing. Otherwise steady writes could starve a
-     * search. */
-    for (int i = 0; i < INDEX_MARKS_MAX && queued(index, ROWS_MARKED) > 0; i++) {
+    index_group_follow_clock(index->group);
+    index->has_scanned_rows = scanned_rows(index) > 0;
+    if (index->has_scanned_rows || index_awaits_scan(index)) {
+        index->group->memory = memory_for(index, may_block);
+    }
+    for (int i = 0; i < free_marks && queued(index, ROWS_MARKED) > 0 && may_read(index); i++) {
         refresh_first(index, ROWS_MARKED, now_ms, false);
     }
     for (;;) {
         const bool is_marked = queued(index, ROWS_MARKED) > 0;
-        const bool is_due = queued(index, ROWS_DUE) > 0 && first_due_ms(index) <= due_ms;
-        if (!is_marked && !is_due && index->stale_count == 0 && queued(index, ROWS_COLD) == 0) {
+        const bool is_cold = queued(index, ROWS_COLD) > 0;
+        const bool is_due = queued(index, ROWS_DUE) > 0 && index_first_due_ms(index) <= due_ms;
+        if (!is_marked && !is_cold && !is_due && index->stale.count == 0 &&
+            !index_awaits_scan(index)) {
+            index->has_scanned_rows = false;
             index_fetch_drop(index);
             return true;
         }
         if (*work_left <= 0) {
             return false;
         }
-        if (is_marked || is_due) {
-            *work_left -= refresh_first(index, is_marked ? ROWS_MARKED : ROWS_DUE, now_ms, false);
+        if (is_marked && may_read(index)) {
+            *work_left -= refresh_first(index, ROWS_MARKED, now_ms, false);
+        } else if (is_due) {
+            *work_left -= refresh_first(index, ROWS_DUE, now_ms, false);
+        } else if (index->stale.count > 0) {
+            *work_left -= check_rows(index);
         } else if (may_scan(index)) {
-            *work_left -= scan_step(index);
-        } else if (queued(index, ROWS_COLD) > 0 && (may_block || !index_fetch_is_waiting(index))) {
+            *work_left -= index_group_scan(index->group);
+        } else if (is_cold && may_read(index) && (may_block || !index_fetch_is_waiting(index))) {
             *work_left -= index_fetch_step(index, now_ms, may_block);
         } else {
             warn_if_paused(index);
             return false;
         }
     }
+}
+
+/* The marks of writes cost a search nothing. Otherwise steady writes could starve it. */
+bool search_index_settle(struct search_index *index, int64_t due_ms, int64_t *work_left) {
+    const bool is_settled = settle(index, due_ms, work_left, INDEX_MARKS_MAX);
+    if (is_settled) {
+        index->searched_version = index->version;
+    }
+    return is_settled;
+}
+
+/* An index that only waits costs no work, so that many of them do not count as work to do. */
+bool index_maintain(struct search_index *index, int64_t *work_left) {
+    while (*work_left > 0 && index_row_free_gone(index)) {
+        *work_left -= GONE_ROW_WORK;
+    }
+    if (!settle(index, index->store->now_ms, work_left, 0)) {
+        return false;
+    }
+    *work_left -= INDEX_WORK;
+    return queued(index, ROWS_GONE) == 0;
 }

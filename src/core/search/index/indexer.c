@@ -411,7 +411,7 @@ int64_t indexer_remove(struct search_index *index, uint32_t id) {
     if (index_row_at(index, id)->state == ROW_INDEXED) {
         rewrite_row(index, id, ROW_UNREAD);
     }
-    index_row_remove(index, id);
+    index_row_end(index, id);
     index_charge_end(index);
     return finish(index->indexer);
 }

@@ -22,7 +22,7 @@ struct indexer_input {
 
 /* Makes the row current, or removes it if the document has expired. Returns the work. */
 int64_t indexer_read(struct search_index *index, uint32_t id, const struct indexer_input *source);
-/* Removes the row with its content. Returns the work. */
+/* Removes the row's content, and ends the row (index_row_end()). Returns the work. */
 int64_t indexer_remove(struct search_index *index, uint32_t id);
 
 #endif

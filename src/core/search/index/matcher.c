@@ -124,9 +124,12 @@ bool matcher_accepts(struct matcher *matcher, uint32_t row) {
 }
 
 bool matcher_still_accepts(struct matcher *matcher, uint32_t row) {
-    return index_shows_row(matcher->index, row) &&
-           (index_row_at(matcher->index, row)->version <= matcher->found_version ||
-            matcher_accepts(matcher, row));
+    if (!index_shows_row(matcher->index, row)) {
+        return false;
+    }
+    const struct index_row *found = index_row_at(matcher->index, row);
+    return found->version <= matcher->found_version ||
+           (found->first_version <= matcher->walk_version && matcher_accepts(matcher, row));
 }
 
 void matcher_prefetch(const struct matcher *matcher, uint32_t row) {
@@ -161,12 +164,18 @@ static uint64_t apply_sets(const struct matcher *matcher, uint32_t page, uint64_
     return rows;
 }
 
-/* Returns those of a page's rows that have changed since the walk began. */
-static uint64_t changed_rows(struct matcher *matcher, const struct id_page *page, uint64_t rows) {
+/* Returns those of a page's rows that have changed since the walk began. Removes the rows that are
+ * newer than the walk from `rows`, because their keys may have been met under other numbers. */
+static uint64_t changed_rows(struct matcher *matcher, const struct id_page *page, uint64_t *rows) {
     uint64_t changed = 0;
-    for (; page->version > matcher->walk_version && rows != 0; rows &= rows - 1) {
-        const struct index_row *row = page->cells[__builtin_ctzll(rows)];
-        changed |= row->version > matcher->walk_version ? rows & -rows : 0;
+    for (uint64_t left = *rows; page->version > matcher->walk_version && left != 0;
+         left &= left - 1) {
+        const struct index_row *row = page->cells[__builtin_ctzll(left)];
+        if (row->first_version > matcher->walk_version) {
+            *rows &= ~(left & -left);
+        } else if (row->version > matcher->walk_version) {
+            changed |= left & -left;
+        }
         matcher->work++;
     }
     return changed;
@@ -197,8 +206,8 @@ struct walk_step {
 static void walk_page(struct matcher *matcher, struct walk_step *step) {
     const uint32_t number = step->cursor / ID_PAGE_IDS;
     const struct id_page *page = &matcher->index->rows.pages[number];
-    const uint64_t shown = page->flags & ~(id_bit(step->cursor) - 1);
-    const uint64_t changed = changed_rows(matcher, page, shown);
+    uint64_t shown = page->flags & ~(id_bit(step->cursor) - 1);
+    const uint64_t changed = changed_rows(matcher, page, &shown);
     const uint64_t candidates = apply_sets(matcher, number, shown) | changed;
     const uint64_t checked = matcher->is_decided ? changed : candidates;
     for (uint64_t left = checked; left != 0; left &= left - 1) {

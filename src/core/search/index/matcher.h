@@ -24,12 +24,14 @@ void matcher_attach(struct matcher *matcher, const struct search_index *index);
 
 /* Writes up to `rows_max` matching rows from `*cursor` on, in ascending order, and advances the
  * cursor. Returns their number, which can be 0 before the end. The first calls of a walk may leave
- * the cursor as it is, but each call with work left makes progress. */
+ * the cursor as it is, but each call with work left makes progress. A walk skips the rows that
+ * are created after its first call, so it returns no key twice. */
 size_t matcher_next(struct matcher *matcher, uint32_t *cursor, uint32_t *rows, size_t rows_max,
                     int64_t *work_left);
 /* Whether the row matches. Returns false for a number that no row has. */
 bool matcher_accepts(struct matcher *matcher, uint32_t row);
-/* The same for a row that the last matcher_next() has returned. It checks only a changed row. */
+/* The same for a row that the last matcher_next() has returned. It checks only a changed row,
+ * and returns false if the number now belongs to a new row. */
 bool matcher_still_accepts(struct matcher *matcher, uint32_t row);
 /* Prefetches a row that is about to be checked or scored. Accepts any number. */
 void matcher_prefetch(const struct matcher *matcher, uint32_t row);

@@ -5,9 +5,9 @@
  *     in hidden slots, expired ones, and those with a value that does not suit its field. Expired
  *     hash fields are left out. So a reader of a settled index checks none of this. Expiry counts
  *     as of the time that the reader gives to search_index_settle().
- *  2. A key keeps its row number for as long as it has a row. A walk in the order of row numbers
- *     thus meets such a key exactly once, whatever is written between its steps. A deletion ends
- *     the row, even if the same transaction or RENAME creates the key again.
+ *  2. A key keeps its row number while it exists, and also if it is deleted and created again with
+ *     no search_indexes_step() in between. A walk in the order of row numbers thus meets such a key
+ *     exactly once, even if a transaction, a script or a RENAME replaces it between two steps.
  *  3. A row holds no address of an entry. Readers keep no address of an index between steps.
  *
  * Work is counted in units of about 10 ns. A function that takes `work_left` subtracts its work,
@@ -41,8 +41,9 @@ enum index_memory {
     INDEX_MEMORY_LACKING, /* filling pauses, and searches fail */
 };
 
-/* Gives the store exactly these indexes. An index with the same database, name and source stays.
- * search_indexes_step() fills the new ones, and the store's graveyard frees the others. */
+/* Gives the store exactly these indexes, which are sorted by database and name. An index with the
+ * same database, name and source stays. search_indexes_step() fills the new ones, and the store's
+ * graveyard frees the others. */
 void search_indexes_adopt(struct store *store, const struct index_wanted *wanted, size_t count);
 /* Sets how the store's owner learns that values have been read from disk. Without a waker, settling
  * waits for the disk. This lasts for as long as the store has any index. */
@@ -50,7 +51,7 @@ void search_indexes_set_waker(struct store *store, struct cold_waker waker);
 /* Sets the state of memory for the following steps, for as long as the store has any index. */
 void search_indexes_set_memory(struct store *store, enum index_memory memory);
 /* Settles all indexes as of the store's time. Returns whether work remains that need not wait for
- * the disk. */
+ * the disk. Must not be called inside a command, a transaction, a script or a record batch. */
 bool search_indexes_step(struct store *store, int64_t *work_left);
 /* Returns the index with this name, or NULL. */
 struct search_index *search_index_find(const struct store *store, uint32_t database,
