@@ -155,7 +155,8 @@ int64_t stream_effect_group_delete(struct place *place, const struct effect *eff
 static struct stream_consumer *consumer_for(const struct place *place, struct stream_group *group,
                                             struct span name) {
     struct stream_consumer *consumer = group_find(group, name);
-    return consumer != NULL ? consumer : group_add(group, &place->store->heap, name);
+    return consumer != NULL ? consumer
+                            : stream_add_consumer(place->store, stream_at(place), group, name);
 }
 
 int64_t stream_effect_consumer_create(struct place *place, const struct effect *effect) {
@@ -167,7 +168,7 @@ int64_t stream_effect_consumer_delete(struct place *place, const struct effect *
     struct stream_group *group = group_at(place, effect);
     struct stream_consumer *consumer = group_find(group, effect->value);
     int64_t pending = (int64_t)pending_count(&consumer->pending);
-    stream_remove_consumer(place->store, group, consumer);
+    stream_remove_consumer(place->store, stream_at(place), group, consumer);
     return pending;
 }
 
@@ -184,7 +185,7 @@ int64_t stream_effect_deliver(struct place *place, const struct effect *effect) 
     bool is_active = ids.rest.length == 0;
     uint64_t count_before = pending_count(&consumer->pending);
     while (stream_effect_ids_next(&ids, &pending.id)) {
-        stream_deliver(place->store, group, &pending);
+        stream_deliver(place->store, stream_at(place), group, &pending);
     }
     is_active |= pending_count(&consumer->pending) > count_before;
     consumer->seen_ms = effect->number > consumer->seen_ms ? effect->number : consumer->seen_ms;
@@ -200,7 +201,7 @@ int64_t stream_effect_acknowledge(struct place *place, const struct effect *effe
     struct stream_id id;
     int64_t count = 0;
     while (stream_effect_ids_next(&ids, &id)) {
-        count += stream_acknowledge(place->store, group, id);
+        count += stream_acknowledge(place->store, stream_at(place), group, id);
     }
     return count;
 }
@@ -211,7 +212,7 @@ int64_t stream_effect_release(struct place *place, const struct effect *effect) 
                               .count = (uint64_t)effect->number};
     struct span value = effect->value;
     take_id(&value, &pending.id);
-    stream_deliver(place->store, group, &pending);
+    stream_deliver(place->store, stream_at(place), group, &pending);
     return 1;
 }
 

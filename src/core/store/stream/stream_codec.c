@@ -571,6 +571,7 @@ static void read_next_consumer(struct decoder *decoder) {
         if (released != decoder->unowned) {
             damaged(decoder);
         }
+        stream_count_group(decoder->stream, group);
         decoder->next = read_next_group;
         return;
     }

@@ -283,11 +283,11 @@ static struct stream_group *group_for(struct store *store, struct stream_value *
     return group;
 }
 
-static struct stream_consumer *consumer_for(struct store *store, struct stream_group *group,
-                                            struct span name) {
+static struct stream_consumer *consumer_for(struct store *store, struct stream_value *stream,
+                                            struct stream_group *group, struct span name) {
     struct stream_consumer *consumer = group_find(group, name);
     if (consumer == NULL && group_consumer_count(group) < STREAM_NAMES_MAX) {
-        consumer = group_add(group, &store->heap, name);
+        consumer = stream_add_consumer(store, stream, group, name);
     }
     return consumer;
 }
@@ -306,10 +306,10 @@ static void add_to_group(struct store *store, struct stream_value *stream,
     struct pending pending = {
         .id = parsed->id, .time_ms = (int64_t)parsed->numbers[0], .count = parsed->numbers[1]};
     if (parsed->kind == STREAM_ELEMENT_RELEASED) {
-        stream_deliver(store, group, &pending);
+        stream_deliver(store, stream, group, &pending);
         return;
     }
-    struct stream_consumer *consumer = consumer_for(store, group, parsed->consumer);
+    struct stream_consumer *consumer = consumer_for(store, stream, group, parsed->consumer);
     if (consumer == NULL) {
         return;
     }
@@ -318,7 +318,7 @@ static void add_to_group(struct store *store, struct stream_value *stream,
         consumer->active_ms = varint_unzigzag(parsed->numbers[1]);
     } else {
         pending.consumer = consumer->number;
-        stream_deliver(store, group, &pending);
+        stream_deliver(store, stream, group, &pending);
     }
 }
 

@@ -128,6 +128,19 @@ struct stream_group *stream_add_group(struct store *store, struct stream_value *
     return group;
 }
 
+/* Adds a group to the stream's sums, or with a `sign` of -1 subtracts it. */
+static void add_to_sums(struct stream_value *stream, const struct stream_group *group,
+                        int64_t sign) {
+    const uint64_t consumers = group_consumer_count(group);
+    stream->group_elements += (uint64_t)sign * (consumers + pending_count(&group->pending));
+    stream->released_count += (uint64_t)sign * group->released_count;
+    stream->extended_groups += consumers > STREAM_LEGACY_CONSUMERS_MAX ? (uint64_t)sign : 0;
+}
+
+void stream_count_group(struct stream_value *stream, const struct stream_group *group) {
+    add_to_sums(stream, group, 1);
+}
+
 void stream_remove_group(struct store *store, struct stream_value *stream,
                          struct stream_group *group) {
     struct sequence_context context = groups_context(store);
@@ -135,30 +148,46 @@ void stream_remove_group(struct store *store, struct stream_value *stream,
     uint64_t position;
     stream_index_find(&stream->groups, compare_name, &name, &position);
     sequence_remove(&stream->groups, &context, position, 1, NULL);
+    add_to_sums(stream, group, -1);
     /* Its lists may be long: it is buried with a stream of its own. */
     struct stream_value *grave = stream_new(store);
     stream_index_insert(&grave->groups, &context, 0, group);
     store_bury_large(store, &stream_type, grave);
 }
 
-void stream_deliver(struct store *store, struct stream_group *group,
+struct stream_consumer *stream_add_consumer(struct store *store, struct stream_value *stream,
+                                            struct stream_group *group, struct span name) {
+    add_to_sums(stream, group, -1);
+    struct stream_consumer *consumer = group_add(group, &store->heap, name);
+    add_to_sums(stream, group, 1);
+    return consumer;
+}
+
+void stream_deliver(struct store *store, struct stream_value *stream, struct stream_group *group,
                     const struct pending *pending) {
     struct sequence_context context = runs_context(&store->heap);
+    add_to_sums(stream, group, -1);
     group_deliver(group, &context, pending);
+    add_to_sums(stream, group, 1);
     cut_after_copy(store, context.copied_bytes);
 }
 
-bool stream_acknowledge(struct store *store, struct stream_group *group, struct stream_id id) {
+bool stream_acknowledge(struct store *store, struct stream_value *stream,
+                        struct stream_group *group, struct stream_id id) {
     struct sequence_context context = runs_context(&store->heap);
+    add_to_sums(stream, group, -1);
     bool is_done = group_acknowledge(group, &context, id);
+    add_to_sums(stream, group, 1);
     cut_after_copy(store, context.copied_bytes);
     return is_done;
 }
 
-void stream_remove_consumer(struct store *store, struct stream_group *group,
-                            struct stream_consumer *consumer) {
+void stream_remove_consumer(struct store *store, struct stream_value *stream,
+                            struct stream_group *group, struct stream_consumer *consumer) {
     struct sequence_context context = runs_context(&store->heap);
+    add_to_sums(stream, group, -1);
     group_remove(group, &context, consumer);
+    add_to_sums(stream, group, 1);
     cut_after_copy(store, context.copied_bytes);
 }
 
@@ -185,22 +214,12 @@ void stream_set_producers(struct store *store, struct stream_value *stream,
 }
 
 bool stream_needs_8_8(const struct stream_value *stream) {
-    for (uint32_t i = 0; i < stream_group_count(stream); i++) {
-        if (stream_group_at(stream, i)->released_count != 0) {
-            return true;
-        }
-    }
-    return producers_are_used(stream->producers);
+    return stream->released_count != 0 || producers_are_used(stream->producers);
 }
 
 bool stream_is_extended(const struct stream_value *stream) {
-    bool is_extended = stream_group_count(stream) > STREAM_LEGACY_GROUPS_MAX ||
-                       producers_count(stream->producers) > STREAM_LEGACY_PRODUCERS_MAX;
-    for (uint32_t i = 0; !is_extended && i < stream_group_count(stream); i++) {
-        is_extended =
-            group_consumer_count(stream_group_at(stream, i)) > STREAM_LEGACY_CONSUMERS_MAX;
-    }
-    return is_extended;
+    return stream_group_count(stream) > STREAM_LEGACY_GROUPS_MAX || stream->extended_groups != 0 ||
+           producers_count(stream->producers) > STREAM_LEGACY_PRODUCERS_MAX;
 }
 
 /* ---- how far a group is ---- */
@@ -249,11 +268,8 @@ size_t stream_value_count(const struct entry *entry) {
         return 0;
     }
     const struct stream_value *stream = stream_of(entry);
-    size_t count = 1 + stream->entries.count + stream_is_extended(stream);
-    for (uint32_t i = 0; i < stream_group_count(stream); i++) {
-        const struct stream_group *group = stream_group_at(stream, i);
-        count += 1 + group_consumer_count(group) + pending_count(&group->pending);
-    }
+    const size_t count = 1 + stream->entries.count + stream_is_extended(stream) +
+                         stream_group_count(stream) + stream->group_elements;
     return producers_are_used(stream->producers) ? count + 1 + stream->producers->message_count
                                                  : count;
 }

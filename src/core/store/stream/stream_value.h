@@ -23,6 +23,10 @@ struct stream_value {
     uint64_t entries_added;          /* ever */
     struct sequence groups;          /* a plain index by name, which snapshots do not share */
     struct producers *producers;     /* NULL until XADD IDMP or XCFGSET */
+    /* Sums over all groups, so that no step of a copy has to visit them. */
+    uint64_t group_elements; /* consumers and pending ids */
+    uint64_t released_count;
+    uint64_t extended_groups; /* with more than STREAM_LEGACY_CONSUMERS_MAX consumers */
 };
 
 /* Returns whether the entry is a stream whose value is in memory. */
@@ -84,11 +88,17 @@ struct stream_group *stream_add_group(struct store *store, struct stream_value *
                                       struct span name);
 void stream_remove_group(struct store *store, struct stream_value *stream,
                          struct stream_group *group);
-/* Changes of a group's lists, as in stream_group.h. */
-void stream_deliver(struct store *store, struct stream_group *group, const struct pending *pending);
-bool stream_acknowledge(struct store *store, struct stream_group *group, struct stream_id id);
-void stream_remove_consumer(struct store *store, struct stream_group *group,
-                            struct stream_consumer *consumer);
+/* Changes of a group's lists, as in stream_group.h. They keep the stream's sums current. */
+struct stream_consumer *stream_add_consumer(struct store *store, struct stream_value *stream,
+                                            struct stream_group *group, struct span name);
+void stream_deliver(struct store *store, struct stream_value *stream, struct stream_group *group,
+                    const struct pending *pending);
+bool stream_acknowledge(struct store *store, struct stream_value *stream,
+                        struct stream_group *group, struct stream_id id);
+void stream_remove_consumer(struct store *store, struct stream_value *stream,
+                            struct stream_group *group, struct stream_consumer *consumer);
+/* Adds a group to the stream's sums, after a decoder has filled its lists directly. */
+void stream_count_group(struct stream_value *stream, const struct stream_group *group);
 
 /* ---- producers ---- */
 

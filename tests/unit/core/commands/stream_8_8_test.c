@@ -2,6 +2,7 @@
 #include "core/commands/families.h"
 #include "core/store/image/image.h"
 #include "core/store/payload/value_codec.h"
+#include "core/store/value.h"
 
 #include "tests/unit/core/commands/call_lines.h"
 
@@ -250,10 +251,51 @@ START_TEST(a_copy_has_the_numbers_and_producers_and_changes_alone) {
 }
 END_TEST
 
+static void count_element(struct span name, struct span value, void *count) {
+    (void)name, (void)value;
+    ++*(size_t *)count;
+}
+
+/* The stream keeps sums instead of visiting its groups. */
+START_TEST(the_count_of_elements_follows_every_change_of_a_group) {
+    static const char *const changes[] = {
+        "XADD s 1 f v",
+        "XADD s 2 f v",
+        "XADD s 3 f v",
+        "XGROUP CREATE s g 0",
+        "XGROUP CREATE s h 0",
+        "XGROUP CREATECONSUMER s g idle",
+        "XREADGROUP GROUP g one STREAMS s >",
+        "XREADGROUP GROUP h one STREAMS s >",
+        "XCLAIM s g two 0 1",
+        "XNACK s h FAIL IDS 1 2",
+        "COPY s t",
+        "XACK s g 2",
+        "XDELEX s DELREF IDS 1 3",
+        "XGROUP DELCONSUMER s g two",
+        "XGROUP DESTROY s h",
+    };
+    struct call_harness harness;
+    call_harness_open(&harness, families, 1);
+    for (size_t i = 0; i < UNIT_COUNT(changes); i++) {
+        ck_assert_int_ne(call_harness_line(&harness, changes[i])[0], '-');
+        const struct entry *entry = call_harness_entry(&harness, "s");
+        size_t count = 0;
+        value_each(entry, count_element, &count);
+        ck_assert_uint_eq(value_elements(entry), count);
+        ck_assert(call_harness_difference(&harness) == nullptr);
+    }
+    expect_type(&harness, "s", RDB_TYPE_STREAM_7_0);
+    expect_type(&harness, "t", RDB_TYPE_STREAM_8_8);
+    call_harness_close(&harness);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         released_entries_are_claimed_first_also_in_a_copy,
         a_copy_has_the_numbers_and_producers_and_changes_alone,
+        the_count_of_elements_follows_every_change_of_a_group,
         a_message_is_recognised_within_duration_and_size,
         producers_that_left_are_forgotten_by_later_entries,
         short_lived_producers_do_not_accumulate,

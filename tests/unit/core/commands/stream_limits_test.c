@@ -43,7 +43,7 @@ static void add_group(const struct scene *scene, struct span name) {
 }
 
 static void add_consumer(const struct scene *scene, struct span name) {
-    group_add(stream_group_at(scene->stream, 0), &scene->store->heap, name);
+    stream_add_consumer(scene->store, scene->stream, stream_group_at(scene->stream, 0), name);
 }
 
 static void add_producer(const struct scene *scene, struct span name) {
