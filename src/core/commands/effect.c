@@ -660,12 +660,18 @@ bool effect_needs_value(enum effect_kind kind) {
 
 /* Tells the search indexes of an effect that has been applied. */
 static __attribute__((noinline)) void tell_indexes(const struct place *place,
-                                                   const struct effect *effect) {
+                                                   const struct effect *effect, int64_t outcome) {
     struct key_change change = {.kind = KEY_CHANGE_ANY, .field = effect->field};
+    struct json_edit edit;
     if (effect->kind == EFFECT_KEY_EXPIRE_AT) {
         change.kind = KEY_CHANGE_EXPIRY;
     } else if (effect->kind == EFFECT_HASH_PUT || effect->kind == EFFECT_HASH_DELETE) {
         change.kind = KEY_CHANGE_FIELD;
+    } else if (effect->kind >= EFFECT_JSON_PUT && effect->kind <= EFFECT_JSON_REMOVE) {
+        edit = json_edit_of(effect);
+        change.kind = KEY_CHANGE_JSON;
+        change.edit = &edit;
+        change.is_of_scalar = outcome == JSON_CHANGED_SCALAR;
     }
     place->store->indexes->hooks->after_key(place, &change);
     if (effect->kind == EFFECT_KEY_MOVE) {
@@ -700,7 +706,7 @@ int64_t effect_apply(struct place *place, const struct effect *effect) {
         change_journal_add(place->store->journal, change_journal_key(place->database, place->hash));
     }
     if (store_has_indexes(place->store)) {
-        tell_indexes(place, effect);
+        tell_indexes(place, effect, outcome);
     }
     return outcome;
 }

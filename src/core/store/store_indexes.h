@@ -11,15 +11,20 @@
 
 #include "core/store/place.h"
 
+struct json_edit;
+
 enum key_change_kind {
     KEY_CHANGE_ANY,    /* including creation and deletion */
     KEY_CHANGE_EXPIRY, /* only the key's expiration time */
     KEY_CHANGE_FIELD,  /* only one field of a hash, which may have created the key */
+    KEY_CHANGE_JSON,   /* one edit of a JSON document, which may have created the key */
 };
 
 struct key_change {
     enum key_change_kind kind;
-    struct span field; /* KEY_CHANGE_FIELD */
+    struct span field;            /* KEY_CHANGE_FIELD */
+    const struct json_edit *edit; /* KEY_CHANGE_JSON */
+    bool is_of_scalar;            /* KEY_CHANGE_JSON: see json_edit_is_of_scalar() */
 };
 
 struct index_hooks {

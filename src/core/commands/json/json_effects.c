@@ -1,6 +1,7 @@
 #include "core/commands/json/json_effects.h"
 
 #include "core/store/json/json_pieces.h"
+#include "core/store/store_indexes.h"
 #include "core/store/value.h"
 
 enum effect_replay_status json_effect_check(const struct place *place,
@@ -16,11 +17,13 @@ enum effect_replay_status json_effect_check(const struct place *place,
 
 int64_t json_effect_apply(struct place *place, const struct effect *effect) {
     const struct json_edit edit = json_edit_of(effect);
+    const bool is_of_scalar = store_has_indexes(place->store) && place->cell != NULL &&
+                              json_edit_is_of_scalar(&edit, table_cell_element(*place->cell));
     if (place->cell == NULL) {
         value_begin(place, VALUE_JSON);
     }
     json_edit_apply(place->store, place->cell, &edit);
-    return 1;
+    return is_of_scalar ? JSON_CHANGED_SCALAR : JSON_CHANGED;
 }
 
 bool json_effect_place_element(const struct entry *entry, struct effect *effect,

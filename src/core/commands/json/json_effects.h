@@ -26,6 +26,9 @@ static inline struct json_edit json_edit_of(const struct effect *effect) {
                               .number = (size_t)effect->number};
 }
 
+/* The outcome of an effect. Only a store with search indexes tells these apart. */
+enum json_outcome : int64_t { JSON_CHANGED = 1, JSON_CHANGED_SCALAR };
+
 /* The functions of the rows in effect.c. */
 enum effect_replay_status json_effect_check(const struct place *place, const struct effect *effect);
 int64_t json_effect_apply(struct place *place, const struct effect *effect);

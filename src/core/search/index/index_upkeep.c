@@ -3,6 +3,7 @@
 #include "base/headroom.h"
 #include "base/logger.h"
 #include "core/search/document/document.h"
+#include "core/search/document/json_coverage.h"
 #include "core/search/index/index_fetch.h"
 #include "core/search/index/index_group.h"
 #include "core/search/index/index_rows.h"
@@ -63,6 +64,16 @@ static bool has_identifier(const struct index_definition *definition, struct spa
     return false;
 }
 
+static bool covers_edit(const struct index_definition *definition,
+                        const struct key_change *change) {
+    for (uint32_t i = 0; i < definition->fields_count; i++) {
+        if (json_path_covers(definition->fields[i].path, change->edit, change->is_of_scalar)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Applies a change to a row if that is possible without reading the value. */
 static bool apply_unread(struct search_index *index, uint32_t id, const struct entry *entry,
                          const struct key_change *change) {
@@ -70,8 +81,12 @@ static bool apply_unread(struct search_index *index, uint32_t id, const struct e
     if (row->queue == ROWS_MARKED) {
         return true;
     }
-    if (row->queue == ROWS_COLD || row->queue == ROWS_GONE || row->has_expiring_fields || change->kind == KEY_CHANGE_ANY) {
+    if (row->queue == ROWS_COLD || row->queue == ROWS_GONE || row->has_expiring_fields ||
+        change->kind == KEY_CHANGE_ANY) {
         return false;
+    }
+    if (change->kind == KEY_CHANGE_JSON) {
+        return !covers_edit(index->definition, change);
     }
     if (change->kind == KEY_CHANGE_FIELD) {
         return !entry_is_expiring_hash(entry) && !has_identifier(index->definition, change->field);
@@ -172,8 +187,7 @@ uint64_t index_keys_to_scan(const struct search_index *index) {
 static enum index_memory memory_for(const struct search_index *index, bool may_block) {
     const enum index_memory memory = index->shared->memory;
     if (may_block) {
-        return memory == INDEX_MEMORY_LACKING ? INDEX_MEMORY_LACKING
-                                                           : INDEX_MEMORY_AVAILABLE;
+        return memory == INDEX_MEMORY_LACKING ? INDEX_MEMORY_LACKING : INDEX_MEMORY_AVAILABLE;
     }
     return headroom_fits(AVAILABLE_BYTES_MIN) ? memory : INDEX_MEMORY_LACKING;
 }

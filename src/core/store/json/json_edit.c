@@ -330,6 +330,15 @@ static void merge(struct store *store, struct table_cell *cell, const struct jso
     buffer_free(&location);
 }
 
+bool json_edit_is_of_scalar(const struct json_edit *edit, const struct entry *entry) {
+    if ((edit->kind != JSON_EDIT_PUT && edit->kind != JSON_EDIT_APPEND) ||
+        json_is_container(json_pack_value(edit->value).kind)) {
+        return false;
+    }
+    struct json_value old = json_root(entry);
+    return !json_location_follow(edit->location, &old) || !json_is_container(old.kind);
+}
+
 void json_edit_apply(struct store *store, struct table_cell *cell, const struct json_edit *edit) {
     (edit->kind == JSON_EDIT_MERGE ? merge : apply_plain)(store, cell, edit);
 }

@@ -27,6 +27,9 @@ struct json_edit {
 bool json_edit_is_valid(const struct json_edit *edit);
 /* Whether a valid edit can be applied to this document. */
 bool json_edit_fits(const struct json_edit *edit, const struct entry *entry);
+/* Whether an edit that fits adds or changes a scalar, and so neither adds nor removes a
+ * container. */
+[[nodiscard]] bool json_edit_is_of_scalar(const struct json_edit *edit, const struct entry *entry);
 /* Applies an edit that fits. The entry may move, and the cell follows. */
 void json_edit_apply(struct store *store, struct table_cell *cell, const struct json_edit *edit);
 
