@@ -163,7 +163,8 @@ bool index_awaits_scan(const struct search_index *index) {
 uint64_t index_unscanned_keys(const struct search_index *index) {
     const struct index_group *group = index->group;
     const uint64_t reached = group->filling.reached.keys;
-    const uint64_t unfilled = is_filling(index) ? LARGER(index->filled_at.keys, reached) - reached : 0;
+    const uint64_t unfilled =
+        is_filling(index) ? LARGER(index->filled_at.keys, reached) - reached : 0;
     return LARGER(group->rescan.keys_left + unfilled, (uint64_t)index_awaits_scan(index));
 }
 

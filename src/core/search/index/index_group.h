@@ -3,7 +3,8 @@
  *
  *   SCAN      VISITS                                 FOR
  *   rescan    the slots that have been replaced      all indexes
- *   filling   all slots, in a circle                 each new index, for one round from its creation
+ *   filling   all slots, in a circle                 each new index, for one round from its
+ *   creation
  *
  * A scan only marks rows. Each index then reads its own documents (index_upkeep.h), so a search
  * does not wait for the documents of other indexes. Any index that waits for a scan advances it.

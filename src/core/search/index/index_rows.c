@@ -63,7 +63,8 @@ static void enqueue(struct search_index *index, uint32_t id, enum row_queue queu
 static uint32_t add_row(struct search_index *index, const struct place *place) {
     struct heap *heap = &index->store->heap;
     struct index_row *row = heap_alloc(heap, index_row_bytes(0, place->key.length));
-    const struct index_row head = {.first_version = ++index->version, .key_length = (uint32_t)place->key.length,
+    const struct index_row head = {.first_version = ++index->version,
+                                   .key_length = (uint32_t)place->key.length,
                                    .slot = place->slot,
                                    .queue = ROWS_NONE,
                                    .state = ROW_UNREAD};

@@ -287,8 +287,8 @@ void search_indexes_adopt(struct store *store, const struct index_wanted *wanted
     }
     if (store->indexes == nullptr) {
         struct index_set *first = memory_alloc(sizeof(*first));
-        *first = (struct index_set){
-            .base.hooks = &hooks, .indexer = indexer_new(), .due_ms = INT64_MAX};
+        *first =
+            (struct index_set){.base.hooks = &hooks, .indexer = indexer_new(), .due_ms = INT64_MAX};
         list_init(&first->shared.awake);
         list_init(&first->timed);
         store->indexes = &first->base;

@@ -2,6 +2,8 @@
 
 #include "core/search/index/match_row.h"
 
+#include "core/search/index/match_triggers.h"
+
 #define LOOKUP_WORK 10
 #define CELLS_PER_WORK 4
 #define LANES 4
@@ -170,7 +172,7 @@ static bool has_phrase(struct matcher *matcher, uint32_t phrase, const struct in
     return false;
 }
 
-/* A phrase counts as a leaf. */
+/* A phrase counts as a leaf, and so does a list whose operands have all been left out. */
 static bool match_leaf(struct matcher *matcher, uint32_t node, const struct index_row *row) {
     const struct query_node *leaf = &matcher->query->nodes[node];
     matcher->work++;
@@ -184,8 +186,8 @@ static bool match_leaf(struct matcher *matcher, uint32_t node, const struct inde
     case QUERY_PHRASE:
         return has_phrase(matcher, node, row);
     default:
-        ASSERT(leaf->op == QUERY_ALL || leaf->op == QUERY_NONE);
-        return leaf->op == QUERY_ALL;
+        ASSERT(leaf->op != QUERY_NOT);
+        return leaf->op == QUERY_ALL || leaf->op == QUERY_AND;
     }
 }
 
@@ -193,14 +195,15 @@ static bool match_leaf(struct matcher *matcher, uint32_t node, const struct inde
  * is needed. */
 bool match_row(struct matcher *matcher, uint32_t node, const struct index_row *row) {
     const struct query_node *nodes = matcher->query->nodes;
-    for (uint32_t at = match_first_node(matcher, node);; at++) {
-        if (at != node && nodes[matcher->nodes[at].parent].op == QUERY_PHRASE) {
-            at = matcher->nodes[at].parent;
+    for (uint32_t at = node;; at = matcher->nodes[at].next_operand) {
+        while (nodes[at].op != QUERY_PHRASE && match_first_operand(matcher, at) != NODE_NONE) {
+            at = match_first_operand(matcher, at);
         }
         bool matches = match_leaf(matcher, at, row);
         while (at != node) {
             const uint32_t parent = matcher->nodes[at].parent;
-            if (at + 1 != parent && matches != (nodes[parent].op == QUERY_OR)) {
+            if (matcher->nodes[at].next_operand != NODE_NONE &&
+                matches != (nodes[parent].op == QUERY_OR)) {
                 break;
             }
             matches = matches != (nodes[parent].op == QUERY_NOT);

@@ -6,7 +6,8 @@
 
 #include "core/search/index/matcher_parts.h"
 
-/* Whether the row matches the subtree that ends at the node. */
+/* Whether the row matches the subtree that ends at the node. The row must be the current one
+ * (match_triggers.h). */
 bool match_row(struct matcher *matcher, uint32_t node, const struct index_row *row);
 /* Whether a tag or word matches the node's text and affix. */
 bool match_text(const struct query_node *node, struct span text);

@@ -6,10 +6,13 @@
  */
 #define _GNU_SOURCE 1
 
+#include "base/compare.h"
 #include "core/search/index/match_row.h"
 #include "core/search/index/match_terms.h"
+#include "core/search/index/match_triggers.h"
 
 #include <math.h>
+#include <stdlib.h>
 
 #define BM25_K1 1.2
 #define BM25_B 0.75
@@ -41,9 +44,15 @@ void matcher_hide(struct matcher *matcher, bool (*is_hidden)(void *context, stru
     matcher->hiding_context = context;
 }
 
-static bool has_row(const struct term *term, uint32_t row) {
-    const uint32_t rank = term_rank(term, row);
-    return rank < term->rows_count && term_read(term, rank).rows[0] == row;
+/* Whether a row is shown, and matcher_hide() does not hide it. */
+static bool is_counted_row(struct matcher *matcher, uint32_t id) {
+    const bool is_shown = index_shows_row(matcher->index, id);
+    if (!is_shown || matcher->is_hidden == nullptr) {
+        return is_shown;
+    }
+    matcher->work += ROW_WORK;
+    return !matcher->is_hidden(matcher->hiding_context,
+                               index_row_key(index_row_at(matcher->index, id)));
 }
 
 /* Returns the term of a counted word in one form, or NULL. */
@@ -53,68 +62,63 @@ static const struct term *counted_term(struct matcher *matcher, uint32_t node, u
     return id == ID_NONE ? NULL : vocabulary_term(&matcher->index->vocabulary, id);
 }
 
-/* Adds shown rows of a term, and returns whether the last one has been added. While the index has
- * hidden rows, that takes a call for each part of the posting list. */
+/* Adds counted rows of a term, and returns whether the last one has been added. While any rows
+ * are hidden, that takes a call for each part of the posting list. */
 static bool count_term(struct matcher *matcher, const struct term *term, uint64_t *count) {
     const uint32_t rank = term_rank(term, matcher->counted_row);
     matcher->work += WORD_WORK;
-    if (matcher->index->hidden_documents == 0 || rank == term->rows_count) {
+    if ((matcher->index->hidden_documents == 0 && matcher->is_hidden == nullptr) ||
+        rank == term->rows_count) {
         *count += term->rows_count - rank;
         return true;
     }
     const struct posting_run run = term_read(term, rank);
     for (size_t i = 0; i < run.count; i++) {
-        *count += index_shows_row(matcher->index, run.rows[i]);
+        *count += is_counted_row(matcher, run.rows[i]);
     }
     matcher->counted_row = run.rows[run.count - 1] + 1;
     matcher->work += (int64_t)run.count / CELLS_PER_WORK;
     return false;
 }
 
-/* Counts by posting lists. The cursor is 0 for the totals, and then one for each form of each node.
+/* Adds counted rows to the totals, and returns whether the last one has been added. With
+ * matcher_hide(), that takes a call for each row. */
+static bool count_totals(struct matcher *matcher, uint64_t *counts) {
+    const struct search_index *index = matcher->index;
+    if (matcher->is_hidden == nullptr) {
+        counts[MATCH_COUNT_DOCUMENTS] += index->documents;
+        counts[MATCH_COUNT_WEIGHT_PARTS] += index->words_weight_parts;
+        return true;
+    }
+    const uint32_t id = matcher->counted_row++;
+    if (is_counted_row(matcher, id)) {
+        counts[MATCH_COUNT_DOCUMENTS]++;
+        counts[MATCH_COUNT_WEIGHT_PARTS] += index_row_weight_parts(index_row_at(index, id));
+    }
+    return id / ID_PAGE_IDS >= index->rows.pages_count;
+}
+
+/* The cursor is 0 for the totals, and then one for each form of each node.
  * Returns the next cursor. */
 static uint32_t count_lists(struct matcher *matcher, uint32_t cursor, uint64_t *counts) {
     if (cursor == 0) {
-        counts[MATCH_COUNT_DOCUMENTS] += matcher->index->documents;
-        counts[MATCH_COUNT_WEIGHT_PARTS] += matcher->index->words_weight_parts;
+        if (!count_totals(matcher, counts)) {
+            return cursor;
+        }
     } else {
         const uint32_t node = (cursor - 1) / WORD_FORMS;
         const uint32_t form = (cursor - 1) % WORD_FORMS;
         const struct term *term = counted_term(matcher, node, form);
-        if (term != NULL &&
-            !count_term(matcher, term, &counts[matcher->nodes[node].counts_at + form])) {
+        const struct match_node *known = &matcher->nodes[node];
+        if (is_counted_word(matcher, node) && known->counted_like != node) {
+            counts[known->counts_at + form] =
+                counts[matcher->nodes[known->counted_like].counts_at + form];
+        } else if (term != NULL && !count_term(matcher, term, &counts[known->counts_at + form])) {
             return cursor;
         }
     }
     matcher->counted_row = 0;
     return cursor == matcher->query->nodes_count * WORD_FORMS ? MATCHER_END : cursor + 1;
-}
-
-/* Adds the terms of all counted words that a row has. */
-static void count_terms_of_row(struct matcher *matcher, uint32_t row, uint64_t *counts) {
-    for (uint32_t i = 0; i < matcher->query->nodes_count * WORD_FORMS; i++) {
-        const struct term *term = counted_term(matcher, i / WORD_FORMS, i % WORD_FORMS);
-        if (term != NULL) {
-            counts[matcher->nodes[i / WORD_FORMS].counts_at + i % WORD_FORMS] += has_row(term, row);
-            matcher->work += WORD_WORK;
-        }
-    }
-    matcher->work += matcher->query->nodes_count;
-}
-
-/* Counts one row for all nodes, unless matcher_hide() hides it. Returns the next cursor. */
-static uint32_t count_row(struct matcher *matcher, uint32_t id, uint64_t *counts) {
-    const struct search_index *index = matcher->index;
-    if (index_shows_row(index, id)) {
-        const struct index_row *row = index_row_at(index, id);
-        matcher->work += ROW_WORK;
-        if (!matcher->is_hidden(matcher->hiding_context, index_row_key(row))) {
-            counts[MATCH_COUNT_DOCUMENTS]++;
-            counts[MATCH_COUNT_WEIGHT_PARTS] += index_row_weight_parts(row);
-            count_terms_of_row(matcher, id, counts);
-        }
-    }
-    return id / ID_PAGE_IDS >= index->rows.pages_count ? MATCHER_END : id + 1;
 }
 
 void matcher_count(struct matcher *matcher, uint32_t *cursor, uint64_t *counts,
@@ -123,8 +127,7 @@ void matcher_count(struct matcher *matcher, uint32_t *cursor, uint64_t *counts,
         *cursor = MATCHER_END;
     }
     while (*cursor != MATCHER_END && *work_left > 0) {
-        *cursor = matcher->is_hidden == NULL ? count_lists(matcher, *cursor, counts)
-                                             : count_row(matcher, *cursor, counts);
+        *cursor = count_lists(matcher, *cursor, counts);
         *work_left -= 1 + match_take_work(matcher);
     }
 }
@@ -136,6 +139,7 @@ struct scoring {
     const struct index_row *row;
     enum search_scorer scorer;
     const uint64_t *counts;
+    const struct match_terms *terms; /* null if the map is not used */
 };
 
 /* Returns the first visited node from this one on, or NODE_NONE. */
@@ -151,13 +155,13 @@ static uint32_t previous_visit(const struct matcher *matcher, uint32_t end) {
 }
 
 /* Like word_test_count(), but reads the texts of only those cells that may have an affix. */
-static bool count_word(const struct matcher *matcher, uint32_t node, const struct word_test *test,
+static bool count_word(const struct scoring *scoring, uint32_t node, const struct word_test *test,
                        struct cell_run run, size_t counts[WORD_FORMS]) {
-    if (test->affix == NULL || !matcher->maps_terms) {
+    if (test->affix == NULL || scoring->terms == nullptr) {
         return word_test_count(test, run, counts);
     }
     for (size_t i = 0; i < run.count; i++) {
-        if (match_terms_allow(matcher->terms, node, run.cells[i])) {
+        if (match_terms_allow(scoring->terms, node, run.cells[i])) {
             word_test_count(test, (struct cell_run){.cells = run.cells + i, .count = 1}, counts);
         }
     }
@@ -192,7 +196,7 @@ static void score_word(const struct scoring *scoring, uint32_t node) {
         const struct cell_run run =
             cells_values(matcher->definition, scoring->row->cells, word->fields[i]);
         size_t counts[WORD_FORMS] = {0};
-        known->matches |= count_word(matcher, node, &test, run, counts);
+        known->matches |= count_word(scoring, node, &test, run, counts);
         for (uint32_t form = 0; form < WORD_FORMS; form++) {
             frequencies[form] +=
                 (double)counts[form] * matcher->definition->fields[word->fields[i]].weight;
@@ -240,6 +244,66 @@ static void match_scored_nodes(const struct scoring *scoring) {
     }
 }
 
+static void add_scored_node(struct matcher *matcher, uint32_t node) {
+    buffer_append(&matcher->scored_nodes, &node, sizeof(node));
+}
+
+static uint32_t *scored_nodes(const struct matcher *matcher) {
+    return (void *)matcher->scored_nodes.bytes;
+}
+
+static size_t scored_nodes_count(const struct matcher *matcher) {
+    return matcher->scored_nodes.length / sizeof(uint32_t);
+}
+
+/* Lists the scored words whose ancestors all match, from the last to the first. */
+static void find_words_by_visits(struct scoring *scoring) {
+    struct matcher *matcher = scoring->matcher;
+    /* distance_of() is slow without the map. */
+    matcher->maps_terms |= scoring->scorer == SCORER_TFIDF && matcher->scored_words_count > 1;
+    if (matcher->maps_terms) {
+        match_terms_find(matcher, scoring->row);
+        scoring->terms = matcher->terms;
+    }
+    match_scored_nodes(scoring);
+    for (uint32_t node = previous_visit(matcher, matcher->query->nodes_count); node != NODE_NONE;) {
+        const bool is_skipped = !matcher->nodes[node].matches;
+        if (!is_skipped && is_scored_word(matcher, node)) {
+            add_scored_node(matcher, node);
+        }
+        node = previous_visit(matcher, is_skipped ? match_first_node(matcher, node) : node);
+    }
+}
+
+static int compare_descending(const void *one, const void *other) {
+    return COMPARE(*(const uint32_t *)other, *(const uint32_t *)one);
+}
+
+/* The same for a long query. It descends from the root, and uses the list as its queue. */
+static void find_words_by_triggers(const struct scoring *scoring) {
+    struct matcher *matcher = scoring->matcher;
+    size_t words = 0;
+    add_scored_node(matcher, matcher->query->nodes_count - 1);
+    for (size_t i = 0; i < scored_nodes_count(matcher); i++) {
+        const uint32_t node = scored_nodes(matcher)[i];
+        const bool is_union = matcher->query->nodes[node].op == QUERY_OR;
+        for (uint32_t at = match_first_operand(matcher, node); at != NODE_NONE;
+             at = matcher->nodes[at].next_operand) {
+            if (matcher->nodes[at].has_scored_words &&
+                (!is_union || match_row(matcher, at, scoring->row))) {
+                add_scored_node(matcher, at);
+            }
+        }
+        if (is_scored_word(matcher, node)) {
+            score_word(scoring, node);
+            scored_nodes(matcher)[words++] = node;
+            matcher->work += WORD_WORK + scoring->row->cells_count / CELLS_PER_WORK;
+        }
+    }
+    matcher->scored_nodes.length = words * sizeof(uint32_t);
+    qsort(scored_nodes(matcher), words, sizeof(uint32_t), compare_descending);
+}
+
 static bool has_field(const struct query_node *word, uint32_t field) {
     for (uint32_t i = 0; i < word->fields_count; i++) {
         if (word->fields[i] == field) {
@@ -264,10 +328,11 @@ static double distance_of(const struct scoring *scoring, const uint32_t words[2]
                                            match_word_test(matcher, words[1], field)};
         const bool counts[2] = {has_field(&matcher->query->nodes[words[0]], field),
                                 has_field(&matcher->query->nodes[words[1]], field)};
+        matcher->work += (int64_t)run.count;
         for (size_t at = 0; at < run.count; at++) {
             position++;
             for (int i = 0; i < 2; i++) {
-                if (counts[i] && match_terms_allow(matcher->terms, words[i], run.cells[at]) &&
+                if (counts[i] && match_terms_allow(scoring->terms, words[i], run.cells[at]) &&
                     word_test_finds(&tests[i],
                                     (struct cell_run){.cells = run.cells + at, .count = 1})) {
                     last[i] = position;
@@ -280,24 +345,19 @@ static double distance_of(const struct scoring *scoring, const uint32_t words[2]
     return least == UINT64_MAX ? 0 : (double)least;
 }
 
-/* Sums the scores of the words whose ancestors all match. TFIDF is divided by the row's highest
+/* Sums the scores of the listed words. TFIDF is divided by the row's highest
  * frequency, and by the distances between consecutive words. */
 static double sum_scores(const struct scoring *scoring) {
     struct matcher *matcher = scoring->matcher;
     double sum = 0;
     double squared_distances = 0;
-    uint32_t later_word = NODE_NONE;
-    for (uint32_t node = previous_visit(matcher, matcher->query->nodes_count); node != NODE_NONE;) {
-        const bool is_skipped = !matcher->nodes[node].matches;
-        if (!is_skipped && is_scored_word(matcher, node)) {
-            sum += matcher->nodes[node].score;
-            if (scoring->scorer == SCORER_TFIDF && later_word != NODE_NONE) {
-                const double distance = distance_of(scoring, (uint32_t[]){node, later_word});
-                squared_distances += distance * distance;
-            }
-            later_word = node;
+    const uint32_t *words = scored_nodes(matcher);
+    for (size_t i = 0; i < scored_nodes_count(matcher); i++) {
+        sum += matcher->nodes[words[i]].score;
+        if (scoring->scorer == SCORER_TFIDF && i > 0) {
+            const double distance = distance_of(scoring, (uint32_t[]){words[i], words[i - 1]});
+            squared_distances += distance * distance;
         }
-        node = previous_visit(matcher, is_skipped ? match_first_node(matcher, node) : node);
     }
     if (scoring->scorer == SCORER_TFIDF && scoring->row->frequency_max > 0) {
         sum = sum / (double)scoring->row->frequency_max / fmax(1, floor(sqrt(squared_distances)));
@@ -308,6 +368,9 @@ static double sum_scores(const struct scoring *scoring) {
 int64_t matcher_score_work(const struct matcher *matcher, uint32_t row) {
     if (matcher->scored_words_count == 0) {
         return 0;
+    }
+    if (matcher->scores_by_triggers) {
+        return ROW_WORK + matcher->score_work;
     }
     const int64_t cells = index_row_at(matcher->index, row)->cells_count;
     const int64_t words = matcher->scored_words_count;
@@ -324,13 +387,14 @@ double matcher_score(struct matcher *matcher, uint32_t row, enum search_scorer s
                               .row = index_row_at(matcher->index, row),
                               .scorer = scorer,
                               .counts = counts};
-    /* distance_of() needs the map. */
-    matcher->maps_terms |= scorer == SCORER_TFIDF && matcher->scored_words_count > 1;
-    if (matcher->maps_terms) {
-        match_terms_find(matcher, scoring.row);
+    buffer_clear(&matcher->scored_nodes);
+    match_triggers_begin_row(matcher, scoring.row);
+    if (matcher->scores_by_triggers) {
+        find_words_by_triggers(&scoring);
+    } else {
+        find_words_by_visits(&scoring);
     }
-    match_scored_nodes(&scoring);
     const double score = sum_scores(&scoring) * matcher->definition->score;
-    matcher->work = 0;
+    matcher->score_work = match_take_work(matcher);
     return score;
 }

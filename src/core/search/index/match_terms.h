@@ -20,10 +20,12 @@ struct match_terms {
 void match_terms_find(struct matcher *matcher, const struct index_row *row);
 void match_terms_free(struct match_terms *terms);
 
-/* Returns false if the cell is certainly no term of the node. Call match_terms_find() first. */
+/* Returns false if the cell is certainly no term of the node. Call match_terms_find() first, unless
+ * `terms` is null. */
 static inline bool match_terms_allow(const struct match_terms *terms, uint32_t node,
                                      uint32_t cell) {
-    return terms->buckets[cell % MATCH_TERMS_BUCKETS] != 0 || terms->unmapped[node] != 0;
+    return terms == nullptr || terms->buckets[cell % MATCH_TERMS_BUCKETS] != 0 ||
+           terms->unmapped[node] != 0;
 }
 
 #endif

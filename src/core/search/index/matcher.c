@@ -1,25 +1,35 @@
 #include "core/search/index/matcher.h"
 
+#include "base/hash/hash.h"
 #include "base/units.h"
 #include "core/search/index/match_plan.h"
 #include "core/search/index/match_row.h"
 #include "core/search/index/match_terms.h"
+#include "core/search/index/match_triggers.h"
 
 #define ROW_WORK 3
 #define PAGES_PER_WORK 4
 #define PREFETCHED_TEXT_LINES 6
 /* Scoring looks for this many whole words one by one. */
 #define FEW_WORDS_MAX 2
+constexpr size_t RECENT_WORDS = 256;
+/* From this weight of a query on, scoring finds a row's words by their triggers. */
+constexpr uint64_t TRIGGERED_SCORES_WEIGHT_MIN = 256;
+/* With more conditions, a row is checked from the root, where triggers can skip them. */
+constexpr uint32_t FEW_CONDITIONS_MAX = 16;
 
 /* ---- lifecycle ---- */
 
 static void link_parents(struct matcher *matcher) {
     const struct query_node *nodes = matcher->query->nodes;
     for (uint32_t i = 0; i < matcher->query->nodes_count; i++) {
-        matcher->nodes[i].parent = NODE_NONE;
+        struct match_node *known = &matcher->nodes[i];
+        known->parent = known->first_operand = known->next_operand = NODE_NONE;
         for (uint32_t end = i; end > match_first_node(matcher, i);
              end -= nodes[end - 1].subtree_count) {
             matcher->nodes[end - 1].parent = i;
+            matcher->nodes[end - 1].next_operand = known->first_operand;
+            known->first_operand = end - 1;
         }
     }
 }
@@ -41,7 +51,20 @@ static void find_conditions(struct matcher *matcher) {
     }
 }
 
+/* Returns an earlier word that equals this one, or else the word itself. `recent` has the position
+ * after the latest word with each hash, so a word that is repeated often is found. */
+static uint32_t find_equal_word(const struct matcher *matcher, uint32_t *recent, uint32_t node) {
+    const struct query_node *word = &matcher->query->nodes[node];
+    uint32_t *end = &recent[hash_bytes(word->text, 0) % RECENT_WORDS];
+    if (*end == 0 || !span_equal(matcher->query->nodes[*end - 1].text, word->text) ||
+        !span_equal(matcher->query->nodes[*end - 1].stem, word->stem)) {
+        *end = node + 1;
+    }
+    return *end - 1;
+}
+
 static void find_scored_words(struct matcher *matcher) {
+    uint32_t recent[RECENT_WORDS] = {};
     matcher->counts_length = MATCH_COUNTS_OF_WORDS;
     for (uint32_t i = 0; i < matcher->query->nodes_count; i++) {
         const struct query_node *node = &matcher->query->nodes[i];
@@ -49,6 +72,8 @@ static void find_scored_words(struct matcher *matcher) {
         if (node->op == QUERY_WORD && !known->is_negated) {
             known->has_scored_words = true;
             known->counts_at = matcher->counts_length;
+            known->counted_like =
+                node->affix == QUERY_WHOLE ? find_equal_word(matcher, recent, i) : i;
             matcher->counts_length += node->affix == QUERY_WHOLE ? WORD_FORMS : 0;
             matcher->scored_words_count++;
             matcher->maps_terms |=
@@ -78,6 +103,9 @@ struct matcher *matcher_new(const struct query *query, const struct index_defini
     link_parents(matcher);
     find_conditions(matcher);
     find_scored_words(matcher);
+    matcher->wide_weight_min = MATCH_WIDE_WEIGHT_MIN;
+    matcher->weight = match_triggers_weigh(query);
+    matcher->scores_by_triggers = matcher->weight >= TRIGGERED_SCORES_WEIGHT_MIN;
     return matcher;
 }
 
@@ -85,6 +113,8 @@ void matcher_free(struct matcher *matcher) {
     if (matcher != NULL) {
         match_plan_reset(matcher);
         match_terms_free(matcher->terms);
+        match_triggers_free(matcher->triggers);
+        buffer_free(&matcher->scored_nodes);
         memory_free(matcher);
     }
 }
@@ -115,10 +145,14 @@ void matcher_attach(struct matcher *matcher, const struct search_index *index) {
 
 /* ---- walking ---- */
 
+static bool passes_filter(struct matcher *matcher, const struct index_row *row) {
+    match_triggers_begin_row(matcher, row);
+    return match_row(matcher, matcher->query->nodes_count - 1, row);
+}
+
 bool matcher_accepts(struct matcher *matcher, uint32_t row) {
-    const bool accepts =
-        index_shows_row(matcher->index, row) &&
-        match_row(matcher, matcher->query->nodes_count - 1, index_row_at(matcher->index, row));
+    const bool accepts = index_shows_row(matcher->index, row) &&
+                         passes_filter(matcher, index_row_at(matcher->index, row));
     matcher->work = 0;
     return accepts;
 }
@@ -183,10 +217,15 @@ static uint64_t changed_rows(struct matcher *matcher, const struct id_page *page
 
 static bool passes_conditions(struct matcher *matcher, const struct index_row *row,
                               bool is_changed) {
-    matcher->work += ROW_WORK + matcher->conditions_count / PAGES_PER_WORK;
+    matcher->work += ROW_WORK;
+    if (is_changed || matcher->conditions_count > FEW_CONDITIONS_MAX) {
+        return passes_filter(matcher, row);
+    }
+    matcher->work += matcher->conditions_count / PAGES_PER_WORK;
+    match_triggers_begin_row(matcher, row);
     for (uint32_t i = 0; i < matcher->conditions_count; i++) {
         const struct condition *condition = &matcher->conditions[i];
-        if ((is_changed || !condition->is_decided) && !match_row(matcher, condition->node, row)) {
+        if (!condition->is_decided && !match_row(matcher, condition->node, row)) {
             return false;
         }
     }

@@ -53,7 +53,7 @@ void matcher_count(struct matcher *matcher, uint32_t *cursor, uint64_t *counts, 
  * all rows. With NULL, all keys count. The choice must not change while an index is counted. */
 void matcher_hide(struct matcher *matcher, bool (*is_hidden)(void *context, struct span key),
                   void *context);
-/* Returns the work of matcher_score() for a row. */
+/* Returns an estimate of the work of matcher_score() for a row. */
 int64_t matcher_score_work(const struct matcher *matcher, uint32_t row);
 /* Returns the score of a matching row. */
 double matcher_score(struct matcher *matcher, uint32_t row, enum search_scorer scorer,

@@ -34,6 +34,17 @@ struct match_node {
     bool is_conjunction; /* its operands are conditions */
     bool has_scored_words;
 
+    /* The list of operands, which NODE_NONE ends. A wide node has left some out, and a row puts
+     * those that it triggers in front of the others (match_triggers.h). */
+    uint32_t first_operand;
+    uint32_t next_operand;
+    uint32_t first_fired;
+    bool is_wide;
+    bool is_left_out;
+    bool triggers_parent;
+    uint64_t fired_row;  /* matcher.rows_begun when one of its triggers last matched */
+    uint64_t listed_row; /* matcher.rows_begun when first_fired was set */
+
     /* From the estimate. */
     bool may_be_exact; /* its gathered rows may all match */
     uint32_t cheapest; /* AND and PHRASE: the operand that is gathered */
@@ -45,6 +56,7 @@ struct match_node {
 
     /* A scored word's position in the counts, and the node's result for the row being scored. */
     uint32_t counts_at;
+    uint32_t counted_like; /* an earlier scored word with the same terms, or the word itself */
     bool matches;
     double score;
 };
@@ -87,6 +99,14 @@ struct matcher {
     bool maps_terms;           /* scoring uses match_terms.h */
     struct match_terms *terms; /* NULL before its first use */
     uint8_t *visits;           /* for each node: 1 if it is evaluated for the row being scored */
+    uint64_t weight;           /* see match_triggers_weigh() */
+    struct match_triggers *triggers; /* null before their first use */
+    uint64_t wide_weight_min;
+    uint64_t rows_begun;
+    const struct index_row *unfired_row; /* the current row, until its triggers have been fired */
+    bool scores_by_triggers;             /* instead of `visits` */
+    struct buffer scored_nodes;          /* the matching nodes of the row being scored */
+    int64_t score_work;                  /* of the last row that was scored by triggers */
 
     const struct search_index *index;
     uint64_t serial;
@@ -103,7 +123,7 @@ struct matcher {
     struct match_set sets[MATCH_SETS_MAX];
     uint32_t sets_count;
     struct gathering gathering;
-    uint32_t counted_row; /* the next one in the posting list that is being counted */
+    uint32_t counted_row; /* the next one in the rows or the posting list being counted */
 };
 
 /* Returns the first node of a node's subtree. */
