@@ -3,6 +3,7 @@
  * names its seed; TARN_TEST_SEED repeats only that one. Further tests cover work and scores. */
 #include "core/search/index/index_upkeep.h"
 #include "core/search/index/matcher_parts.h"
+#include "core/search/index/prefix_map.h"
 #include "core/search/vectors/vector_column.h"
 #include "core/store/compaction/sweep.h"
 #include "core/store/eviction.h"
@@ -510,6 +511,16 @@ static void count_terms(struct matcher *matcher, const struct search_index *inde
     }
 }
 
+/* Returns a matcher of the model's query, which often treats even short lists as long ones. */
+static struct matcher *model_matcher(unsigned kind) {
+    struct matcher *matcher = matcher_new(&model.query, definitions[kind]);
+    if (below(3) != 0) {
+        matcher->wide_weight_min = 1 + below(8);
+        matcher->scores_by_triggers = below(2) == 0;
+    }
+    return matcher;
+}
+
 /* Compares the matches of a query with the model, and their scores with those of the rebuild. */
 static void check_query(struct store *store, unsigned kind) {
     const struct search_index *indexes[2] = {settled(store, kind), settled(store, kind + KINDS)};
@@ -517,7 +528,7 @@ static void check_query(struct store *store, unsigned kind) {
     uint64_t counts[2][3 * MODEL_NODES_MAX] = {{0}};
     model_draw_query(&model);
     for (int i = 0; i < 2; i++) {
-        matchers[i] = matcher_new(&model.query, definitions[kind]);
+        matchers[i] = i == 0 ? model_matcher(kind) : matcher_new(&model.query, definitions[kind]);
         matcher_hide(matchers[i], i == 0 ? NULL : hides_nothing, NULL);
         count_terms(matchers[i], indexes[i], counts[i]);
     }
@@ -529,7 +540,7 @@ static void check_query(struct store *store, unsigned kind) {
             const bool accepts = matcher_accepts(matchers[0], rows[0]);
             const enum search_scorer scorer = key % 2 == 0 ? SCORER_BM25 : SCORER_TFIDF;
             CHECK(accepts == model_matches(&model, &documents[key]));
-            /* The map of terms must not change any score. */
+            /* Neither triggers nor the map of terms may change a score. */
             matchers[0]->maps_terms = true;
             matchers[1]->maps_terms = false;
             for (uint32_t node = 0; node < model.query.nodes_count; node++) {
@@ -550,8 +561,9 @@ static void check_rebuild(struct store *store, unsigned kind) {
     const struct index_statistics rebuilt = statistics_of(settled(store, kind + KINDS));
     CHECK(kept.documents == rebuilt.documents && kept.failures == rebuilt.failures);
     CHECK(kept.terms == rebuilt.terms && kept.records == rebuilt.records);
-    check_query(store, kind);
-    check_query(store, kind);
+    for (int i = 0; i < 8; i++) {
+        check_query(store, kind);
+    }
     adopt(store, KINDS);
 }
 
@@ -559,6 +571,9 @@ static void check_rebuild(struct store *store, unsigned kind) {
 static void disturb(struct store *store, unsigned kind, bool *always_matched) {
     for (unsigned left = below(6); left > 0; left--) {
         const unsigned key = below(KEYS);
+        if (below(3) == 0) {
+            run("DEL %s", keys[key]);
+        }
         write_key(keys[key]);
         model_read(harness, keys[key], &documents[key]);
         always_matched[key] &= is_expected(store, kind, key);
@@ -566,9 +581,13 @@ static void disturb(struct store *store, unsigned kind, bool *always_matched) {
     if (below(8) == 0) {
         compact();
     }
+    if (below(2) == 0) {
+        search_indexes_step(store, &(int64_t){1 + below(500)});
+    }
 }
 
-/* Each row that a walk returns matches. A key that matches throughout is returned exactly once. */
+/* Each row that a walk returns matches. No key is returned twice, and one that matches
+ * throughout is returned. */
 static void check_walk(struct store *store, unsigned kind, bool is_disturbed) {
     bool always_matched[KEYS];
     unsigned returned[KEYS] = {0};
@@ -576,11 +595,12 @@ static void check_walk(struct store *store, unsigned kind, bool is_disturbed) {
     for (unsigned key = 0; key < KEYS; key++) {
         always_matched[key] = is_expected(store, kind, key);
     }
-    struct matcher *matcher = matcher_new(&model.query, definitions[kind]);
+    struct matcher *matcher = model_matcher(kind);
     const unsigned work_max = below(3) == 0 ? 5000 : 60;
     for (uint32_t cursor = 0; cursor != MATCHER_END;) {
         const struct search_index *index = settled(store, kind);
         uint32_t rows[ROWS_MAX];
+        unsigned found[ROWS_MAX];
         const uint32_t first = cursor;
         matcher_attach(matcher, index);
         const size_t count = matcher_next(matcher, &cursor, rows, 1 + below(ROWS_MAX),
@@ -588,14 +608,18 @@ static void check_walk(struct store *store, unsigned kind, bool is_disturbed) {
         for (size_t i = 0; i < count; i++) {
             CHECK(rows[i] >= first && rows[i] < cursor && (i == 0 || rows[i] > rows[i - 1]));
             CHECK(is_expected(store, kind, key_of_row(index, rows[i])));
-            returned[key_of_row(index, rows[i])]++;
+            found[i] = key_of_row(index, rows[i]);
+            CHECK(returned[found[i]]++ == 0);
         }
         matches_count += count;
         if (is_disturbed) {
             disturb(store, kind, always_matched);
             matcher_attach(matcher, settled(store, kind));
             for (size_t i = 0; i < count; i++) {
-                CHECK(matcher_still_accepts(matcher, rows[i]) == matcher_accepts(matcher, rows[i]));
+                CHECK(matcher_still_accepts(matcher, rows[i])
+                          ? key_of_row(index, rows[i]) == found[i] &&
+                                is_expected(store, kind, found[i])
+                          : !always_matched[found[i]]);
             }
         }
     }
@@ -751,6 +775,239 @@ START_TEST(writers_pay_for_indexing_and_deletions_free_rows_at_once) {
 }
 END_TEST
 
+/* A search is always open, and housekeeping has no time to free a row. */
+START_TEST(rows_of_deleted_keys_do_not_accumulate_under_churn) {
+    enum { LIVE = 100, REPLACED = 20 };
+    open_world(1);
+    struct search_index *index = search_index_find(fixture.store, 0, definitions[0]->name);
+    for (unsigned i = 0; i < 50 * REPLACED; i++) {
+        run("HSET d:%u n 1", LIVE + i);
+        run("DEL d:%u", i);
+        if (i % REPLACED == 0) {
+            settled(fixture.store, OF_HASHES);
+            search_indexes_step(fixture.store, &(int64_t){0});
+        }
+        ck_assert_uint_le(index->rows.count, LIVE + REPLACED + 1);
+    }
+    /* A script's temporary keys reserve nothing. */
+    for (unsigned i = 0; i < 500; i++) {
+        run("HSET d:temporary%u n 1", i);
+        run("DEL d:temporary%u", i);
+    }
+    ck_assert_uint_le(index->rows.count, LIVE + REPLACED);
+    search_indexes_step(fixture.store, &(int64_t){100000});
+    ck_assert_uint_eq(index->rows.count, LIVE);
+    close_world();
+}
+END_TEST
+
+/* Returns the work until housekeeping has nothing left to do. */
+static int64_t housekeeping_work(void) {
+    int64_t work = 0;
+    for (bool has_work = true; has_work;) {
+        int64_t work_left = 10000;
+        has_work = search_indexes_step(fixture.store, &work_left);
+        work += 10000 - work_left;
+    }
+    return work;
+}
+
+/* Indexes are created while the scan for earlier ones is under way. */
+START_TEST(many_indexes_share_their_scans_and_cost_nothing_while_idle) {
+    enum { TENANTS = 200, EACH = 10, KEY_WORK_MAX = 400 };
+    open_world(1);
+    struct index_wanted wanted[TENANTS];
+    adopt(fixture.store, 0);
+    for (unsigned i = 0; i < TENANTS * EACH; i++) {
+        run("HSET t:%u:{%u}%u n 1", i % TENANTS, i % 7, i);
+    }
+    for (unsigned i = 0; i < TENANTS; i++) {
+        char texts[2][LINE_BYTES];
+        snprintf(texts[0], LINE_BYTES, "i%03u", i);
+        snprintf(texts[1], LINE_BYTES, "PREFIX 1 t:%u: SCHEMA n NUMERIC", i);
+        wanted[i] = (struct index_wanted){.definition = define(texts[0], texts[1])};
+        search_indexes_adopt(fixture.store, wanted, i + 1);
+        search_indexes_step(fixture.store, &(int64_t){200});
+    }
+    for (int round = 0; round < 2; round++) {
+        ck_assert_int_lt(housekeeping_work(), TENANTS * EACH * KEY_WORK_MAX);
+        ck_assert_int_eq(housekeeping_work(), 0);
+        for (unsigned i = 0; i < TENANTS; i++) {
+            const struct index_statistics statistics =
+                statistics_of(search_index_find(fixture.store, 0, wanted[i].definition->name));
+            ck_assert(statistics.documents == EACH && statistics.keys_to_scan == 0);
+        }
+        run("SET session 1");
+        run("HSET t:7:{0}7 n 2");
+        ck_assert_int_lt(housekeeping_work(), KEY_WORK_MAX);
+        /* As in a full sync, each slot is replaced. */
+        for (uint16_t slot = 0; round == 0 && slot < SLOTS; slot++) {
+            if (store_next_slot(fixture.store, 0, slot) == slot) {
+                store_swap_slot(fixture.store, 0, 0, slot);
+            }
+        }
+    }
+    for (unsigned i = 0; i < TENANTS; i++) {
+        index_definition_release(wanted[i].definition);
+    }
+    close_world();
+}
+END_TEST
+
+static const char *any_letters(char *text, unsigned length) {
+    for (unsigned i = 0; i < length; i++) {
+        text[i] = (char)('a' + below(2));
+    }
+    text[length] = 0;
+    return text;
+}
+
+START_TEST(the_prefix_map_finds_each_covering_index_once) {
+    enum { COUNT = 12 };
+    random_seed(&dice, 1);
+    for (int round = 0; round < 50; round++) {
+        struct search_index *indexes[COUNT];
+        struct prefix_map map = {};
+        for (unsigned i = 0; i < COUNT; i++) {
+            char texts[3][LINE_BYTES / 4], source[LINE_BYTES];
+            snprintf(source, sizeof(source), "PREFIX 2 %s %s SCHEMA n NUMERIC",
+                     any_letters(texts[0], below(6)), any_letters(texts[1], 1 + below(5)));
+            indexes[i] = memory_alloc_zeroed(sizeof(struct search_index));
+            indexes[i]->definition = define("i", source);
+            prefix_map_add(&map, indexes[i], indexes[i]->definition);
+        }
+        prefix_map_finish(&map);
+        for (unsigned i = 0; i < 40 * COUNT; i++) {
+            char text[KEY_BYTES];
+            const struct span key = span_of_string(any_letters(text, below(7)));
+            int found = 0;
+            for (const struct prefix_entry *at = prefix_map_find(&map, key); at != nullptr;
+                 at = at->next) {
+                found += at->index == indexes[i % COUNT];
+            }
+            ck_assert(found == index_definition_covers(indexes[i % COUNT]->definition, key));
+        }
+        prefix_map_clear(&map);
+        for (unsigned i = 0; i < COUNT; i++) {
+            index_definition_release(indexes[i]->definition);
+            memory_free(indexes[i]);
+        }
+    }
+}
+END_TEST
+
+/* ---- JSON edits ---- */
+
+/* Indexes the key d:1 by one path, and returns the index. */
+static struct search_index *index_by_path(const char *path) {
+    char source[LINE_BYTES];
+    snprintf(source, sizeof(source), "ON JSON SCHEMA %s AS n NUMERIC", path);
+    struct index_definition *definition = define("j", source);
+    search_indexes_adopt(fixture.store, &(struct index_wanted){.definition = definition}, 1);
+    index_definition_release(definition);
+    housekeeping_work();
+    return search_index_find(fixture.store, 0, span_of_string("j"));
+}
+
+/* Runs a JSON command on d:1. An apostrophe stands for a quotation mark. */
+static void edit(const char *command, const char *path, const char *value) {
+    char text[LINE_BYTES];
+    snprintf(text, sizeof(text), "%s", value);
+    for (char *at = text; (at = strchr(at, '\'')) != nullptr;) {
+        *at = '"';
+    }
+    struct span args[] = {span_of_string(command), SPAN_LITERAL("d:1"), span_of_string(path),
+                          SPAN_LITERAL("0"), span_of_string(text)};
+    const bool has_position = strcmp(command, "JSON.ARRINSERT") == 0;
+    args[3] = has_position ? args[3] : args[4];
+    call_harness_run(harness, args, 3U + has_position + (value[0] != 0));
+}
+
+static bool has_marks(const struct search_index *index) {
+    return pair_set_count(&index->queues[ROWS_MARKED]) > 0;
+}
+
+START_TEST(an_edit_beside_the_indexed_paths_reads_no_document) {
+    static const char *const rows[][4] = {
+        {"$.a.n", "JSON.NUMINCRBY", "$.views", "1"},
+        {"$.a.n", "JSON.SET", "$.a.new", "{'n':[1]}"},
+        {"$.a.n", "JSON.DEL", "$.a.x", ""},
+        {"$.a.n", "JSON.ARRAPPEND", "$.list", "1"},
+        {"$.a.n", "JSON.ARRPOP", "$.list", ""},
+        {"$.a.n", "JSON.MERGE", "$", "{'views':null,'a':{'x':3}}"},
+        {"$.list[0].n", "JSON.SET", "$.list[1].n", "5"},
+        {"$.list[*].n", "JSON.SET", "$.list[1].x", "[]"},
+        {"$.list[?(@.n>1)].n", "JSON.NUMINCRBY", "$.list[1].x", "1"},
+        {"$..n", "JSON.NUMINCRBY", "$..x", "1"},
+    };
+    open_world(1);
+    for (size_t i = 0; i < UNIT_COUNT(rows); i++) {
+        edit("JSON.SET", "$", "{'views':0,'a':{'n':1,'x':1},'list':[{'n':1},{'n':2,'x':1}]}");
+        const struct search_index *index = index_by_path(rows[i][0]);
+        const uint64_t version = search_row_version(index, 0);
+        edit(rows[i][1], rows[i][2], rows[i][3]);
+        ck_assert_msg(search_row_version(index, 0) != version && !has_marks(index), "row %zu", i);
+    }
+    close_world();
+}
+END_TEST
+
+#define ANY_OF(array) (array)[below(UNIT_COUNT(array))]
+
+static const char *any_path(char *path, const char *const *steps, unsigned count, unsigned depth) {
+    snprintf(path, LINE_BYTES, "$");
+    for (; depth > 0; depth--) {
+        snprintf(path + strlen(path), LINE_BYTES - strlen(path), "%s", steps[below(count)]);
+    }
+    return path;
+}
+
+START_TEST(an_edit_that_changes_the_matches_of_a_path_marks_its_row) {
+    static const char *const steps[] = {
+        ".a",           ".b",   ".a",  ".b",    "[0]",       "[1]",        "[-1]",
+        ".*",           "[1:]", "..a", "[1,0]", "['b','a']", "[?(@.a>1)]", "[?(@.b||@[0]==2)]",
+        "[?(@.a==$.b)]"};
+    static const char *const values[] = {"1",
+                                         "2",
+                                         "null",
+                                         "{}",
+                                         "[]",
+                                         "{'a':3}",
+                                         "{'b':{'a':null}}",
+                                         "{'a':{'b':{'c':1}}}",
+                                         "[2,{'a':2,'b':5}]",
+                                         "{'a':[{'a':1},[2,3]],'b':{'a':2,'b':[4,{'a':6}]}}"};
+    static const char *const commands[] = {"JSON.SET",   "JSON.SET",       "JSON.MERGE",
+                                           "JSON.MERGE", "JSON.ARRAPPEND", "JSON.ARRINSERT",
+                                           "JSON.DEL"};
+    seed = 1;
+    open_world(1);
+    unsigned changes = 0;
+    for (int i = 0; i < 300; i++) {
+        char indexed[LINE_BYTES], edited[LINE_BYTES], before[4 * LINE_BYTES];
+        const struct search_index *index =
+            index_by_path(any_path(indexed, steps, UNIT_COUNT(steps), 1 + below(3)));
+        for (int j = 0; j < 20; j++) {
+            edit("JSON.SET", "$", values[UNIT_COUNT(values) - 1]);
+            housekeeping_work();
+            const struct span get[] = {SPAN_LITERAL("JSON.GET"), SPAN_LITERAL("d:1"),
+                                       span_of_string(indexed)};
+            snprintf(before, sizeof(before), "%s", call_harness_run(harness, get, 3));
+            const char *command = ANY_OF(commands);
+            const char *value = strcmp(command, "JSON.DEL") == 0 ? "" : ANY_OF(values);
+            edit(command, any_path(edited, steps, 6, (value[0] == 0) + below(4)), value);
+            const bool has_changed = strcmp(before, call_harness_run(harness, get, 3)) != 0;
+            changes += has_changed;
+            if (has_changed && !has_marks(index) && index->rows.count > 0) {
+                ck_abort_msg("%s %s %s changes %s", command, edited, value, indexed);
+            }
+        }
+    }
+    ck_assert_uint_gt(changes, 250);
+    close_world();
+}
+END_TEST
+
 START_TEST(values_on_disk_are_fetched_without_blocking_or_warming) {
     open_world(1);
     adopt(fixture.store, 0);
@@ -874,7 +1131,8 @@ struct walk_totals {
     int64_t work;
 };
 
-/* Walks the first store in steps, none of which may exceed its work by much. */
+/* Walks the first store in steps, none of which may exceed its work by much, except for the one
+ * that finds the triggers. */
 static struct walk_totals walk(struct span text) {
     enum { STEP_WORK = 2000 };
     struct query *query = parse(text);
@@ -883,10 +1141,11 @@ static struct walk_totals walk(struct span text) {
     for (uint32_t cursor = 0; cursor != MATCHER_END;) {
         uint32_t rows[1024];
         int64_t work_left = STEP_WORK;
+        const bool had_triggers = matcher->triggers != nullptr;
         matcher_attach(matcher, settled(store_at(0), OF_HASHES));
         totals.rows += matcher_next(matcher, &cursor, rows, UNIT_COUNT(rows), &work_left);
         totals.work += STEP_WORK - work_left;
-        CHECK(work_left > -STEP_WORK);
+        CHECK(work_left > -STEP_WORK || (!had_triggers && matcher->triggers != nullptr));
     }
     matcher_free(matcher);
     query_free(query);
@@ -917,6 +1176,70 @@ START_TEST(selective_queries_are_cheap_and_wide_ones_are_complete) {
     ck_assert_uint_eq(totals.rows, ROWS / 2);
     ck_assert_int_lt(totals.work, 50 * ROWS);
     buffer_free(&alternatives);
+    close_world();
+}
+END_TEST
+
+/* Returns the work of counting for a restricted user, and of scoring all rows that match. */
+static int64_t scoring_work(struct span text) {
+    struct query *query = parse(text);
+    struct matcher *matcher = matcher_new(query, definitions[OF_HASHES]);
+    uint64_t *counts = memory_alloc_zeroed((matcher_counts_length(matcher) + 1) * sizeof(*counts));
+    int64_t work_left = SEARCH_WORK_UNLIMITED;
+    matcher_attach(matcher, settled(store_at(0), OF_HASHES));
+    matcher_hide(matcher, hides_nothing, nullptr);
+    matcher_count(matcher, &(uint32_t){0}, counts, &work_left);
+    for (uint32_t cursor = 0, row; cursor != MATCHER_END;) {
+        if (matcher_next(matcher, &cursor, &row, 1, &(int64_t){SEARCH_WORK_UNLIMITED}) == 1) {
+            work_left -= matcher_score_work(matcher, row);
+            CHECK(matcher_score(matcher, row, SCORER_BM25, counts) >= 0);
+        }
+    }
+    memory_free(counts);
+    matcher_free(matcher);
+    query_free(query);
+    return SEARCH_WORK_UNLIMITED - work_left;
+}
+
+/* Each item of a list matches one even row. No posting list decides any of these queries. */
+START_TEST(long_lists_cost_their_length_plus_the_rows) {
+    enum { ROWS = 600, WORK_MAX = 250 * ROWS };
+    static const char *const items[] = {
+        "@g:{t#x}",      "@g:{t#x*}",           "@n:[# #]", "@t:w#x", "w#x*", "*w#x", "*w#x*",
+        "\"every w#x\"", "(@g:{all} @n:[# #])",
+    };
+    static const struct {
+        const char *front, *separator, *back;
+        size_t rows;
+    } shapes[] = {
+        {"(", "|", "|(@g:{all} @n:[1 1]))", ROWS / 2 + 1},
+        {"(every (", "|", "))|-@g:{all}", ROWS / 2},
+        {"-(", "|", "|(@g:{all} @n:[1 1]))", ROWS / 2 - 1},
+        {"(-", ") (-", ")", ROWS / 2},
+    };
+    open_world(1);
+    for (unsigned i = 0; i < ROWS; i++) {
+        run("HSET d:%u g all,t%ux n %u t \"every w%ux\"", i, i, i, i);
+    }
+    for (size_t i = 0; i < UNIT_COUNT(items) * UNIT_COUNT(shapes); i++) {
+        const char *item = items[i / UNIT_COUNT(shapes)];
+        auto shape = shapes[i % UNIT_COUNT(shapes)];
+        struct buffer text = BUFFER_EMPTY;
+        for (unsigned row = 0; row < ROWS; row += 2) {
+            buffer_format(&text, "%s(", row == 0 ? shape.front : shape.separator);
+            for (const char *at = item; *at != 0; at++) {
+                *at == '#' ? buffer_format(&text, "%u", row) : buffer_append_byte(&text, *at);
+            }
+            buffer_append_byte(&text, ')');
+        }
+        buffer_append_string(&text, shape.back);
+        const struct walk_totals totals = walk(buffer_span(&text));
+        const int64_t scoring = scoring_work(buffer_span(&text));
+        ck_assert_msg(totals.rows == shape.rows && totals.work < WORK_MAX && scoring < 2 * WORK_MAX,
+                      "%.60s: %zu rows, work %lld and %lld", text.bytes, totals.rows,
+                      (long long)totals.work, (long long)scoring);
+        buffer_free(&text);
+    }
     close_world();
 }
 END_TEST
@@ -1001,6 +1324,7 @@ START_TEST(scores_follow_their_formulas_with_any_number_of_stores) {
             {"red|(fox owl)", "d:a", bm25(5, 4, 1, 2 / 3.4), 1},
             {"running", "d:c", 2 * bm25(5, 1, 1, 4 / 3.4), 2},
             {"running", "d:d", bm25(5, 1, 1, 4 / 3.4), 2},
+            {"(fox owl)|(red fox)", "d:a", bm25(5, 4, 1, 2 / 3.4) + bm25(5, 2, 1, 2 / 3.4), 3},
             {"ant|bee|runs|elk", "d:c", bm25(5, 1, 1, 4 / 3.4), 1},
             {"ant|bee|runs|elk", "d:d", bm25(5, 1, 1, 4 / 3.4), 2},
             {"ant|bee|fox|elk", "d:a", bm25(5, 2, 1, 2 / 3.4), 2},
@@ -1024,12 +1348,18 @@ int main(void) {
     const TTest *tests[] = {
         an_index_equals_a_rebuild_and_the_model,
         writers_pay_for_indexing_and_deletions_free_rows_at_once,
+        rows_of_deleted_keys_do_not_accumulate_under_churn,
+        many_indexes_share_their_scans_and_cost_nothing_while_idle,
+        the_prefix_map_finds_each_covering_index_once,
+        an_edit_beside_the_indexed_paths_reads_no_document,
+        an_edit_that_changes_the_matches_of_a_path_marks_its_row,
         values_on_disk_are_fetched_without_blocking_or_warming,
         a_value_that_is_replaced_during_its_fetch_is_fetched_again,
         an_index_follows_its_keys_into_a_hidden_database,
         showing_a_slot_reads_no_document,
         a_slot_is_charged_about_the_memory_of_its_rows,
         selective_queries_are_cheap_and_wide_ones_are_complete,
+        long_lists_cost_their_length_plus_the_rows,
         a_key_that_moves_between_alternatives_is_returned_once,
         scores_follow_their_formulas_with_any_number_of_stores,
     };

@@ -7,6 +7,8 @@
 #include "core/search/commands/search_read.h"
 #include "core/search/run/search_host.h"
 #include "core/search/run/search_merge.h"
+#include "core/store/hidden_slots.h"
+#include "tests/simulation/seeds.h"
 #include "tests/unit/core/commands/call_harness.h"
 #include "tests/unit/unit.h"
 
@@ -395,6 +397,12 @@ START_TEST(winner_that_is_deleted_at_any_step_is_whole_or_absent) {
 }
 END_TEST
 
+static void do_housekeeping(struct call_harness *harness, int64_t work) {
+    for (uint32_t i = 0; i < harness->keyspace->store_count; i++) {
+        search_indexes_step(harness->keyspace->stores[i], &(int64_t){work});
+    }
+}
+
 static void settle(struct call_harness *harness) {
     expect_part(run(harness, &(struct way){0}, "FT.INFO i"), "+indexing\r\n:0\r\n");
 }
@@ -403,7 +411,7 @@ static void settle(struct call_harness *harness) {
 static void recreate_winner(struct call_harness *harness, unsigned runs) {
     if (runs < 300 && random_below(&harness->random, 40) == 0) {
         change(harness, "DEL d:0");
-        settle(harness); /* This frees the row. */
+        do_housekeeping(harness, SMALL_STEP); /* This frees the row. */
         change(harness, "HSET d:%llu n 99", (unsigned long long)random_next(&harness->random));
         change(harness, "HSET d:0 n %d", (int)random_below(&harness->random, 2));
     }
@@ -424,6 +432,156 @@ START_TEST(key_that_is_created_again_during_the_scan_appears_once) {
         const char *first = strstr(reply.bytes, "d:0\r");
         ck_assert_msg(first == NULL || strstr(first + 1, "d:0\r") == NULL, "%s", reply.bytes);
         expect_part(reply, "d:1\r\n$3\r\nd:2\r\n$3\r\nd:3\r\n");
+        call_harness_close(&harness);
+    }
+}
+END_TEST
+
+/* ---- exactness while documents are replaced and migrated ---- */
+
+/* The keys d:0 to d:STABLE-1 always exist with the same content. The visitors, d:x0 and so on, come
+ * and go. Each of them has the tag `visitor`, and no other indexed field. No visitor shares
+ * a slot with a stable key. */
+constexpr unsigned STABLE = 90;
+constexpr unsigned VISITORS = 40;
+
+static unsigned draw(struct call_harness *harness, unsigned bound) {
+    return (unsigned)random_below(&harness->random, bound);
+}
+
+static uint16_t slot_of_number(const char *prefix, unsigned number) {
+    char key[LINE_BYTES];
+    snprintf(key, sizeof(key), "%s%u", prefix, number);
+    return slot_of_key(span_of_string(key));
+}
+
+/* Restores a key from its own payload, as MIGRATE does: with REPLACE, or after a deletion. */
+static void restore(struct call_harness *harness, const char *prefix, unsigned number) {
+    char key[LINE_BYTES];
+    snprintf(key, sizeof(key), "%s%u", prefix, number);
+    const char *reply =
+        call_harness_run(harness, (struct span[]){SPAN_LITERAL("DUMP"), span_of_string(key)}, 2);
+    struct span dumped;
+    call_harness_bulk(reply, &dumped);
+    char *payload = memory_copy(dumped.bytes, dumped.length);
+    const bool replaces = draw(harness, 2) == 0;
+    if (!replaces) {
+        change(harness, "DEL %s", key);
+    }
+    const struct span args[] = {SPAN_LITERAL("RESTORE"), span_of_string(key), SPAN_LITERAL("0"),
+                                span_of(payload, dumped.length), SPAN_LITERAL("REPLACE")};
+    ck_assert_str_eq(call_harness_run(harness, args, replaces ? 5 : 4), "+OK\r\n");
+    memory_free(payload);
+}
+
+static void replace_stable(struct call_harness *harness) {
+    const unsigned key = draw(harness, STABLE);
+    const uint16_t slot = slot_of_number("d:", key);
+    struct store *store = keyspace_store(harness->keyspace, slot);
+    switch (draw(harness, 7)) {
+    case 0:
+        change(harness, "DEL d:%u", key);
+        settle(harness); /* A transaction may use the index, too. */
+        change(harness, "HSET d:x%u g visitor", draw(harness, VISITORS));
+        add_document(harness, (int)key);
+        break;
+    case 1:
+        change(harness, "COPY d:%u d:temporary", key);
+        change(harness, "RENAME d:temporary d:%u", key);
+        break;
+    case 2:
+        change(harness, "RENAME d:%u other", key);
+        change(harness, "COPY other d:%u REPLACE", key);
+        break;
+    case 3:
+        change(harness, "SET d:%u string", key);
+        change(harness, "PEXPIREAT d:%u 1", key);
+        add_document(harness, (int)key);
+        break;
+    case 4:
+        restore(harness, "d:", key);
+        break;
+    case 5: /* A full sync replaces the slot. */
+        store_swap_slot(store, 0, store_incoming(store, 0), slot);
+        store_take_incoming(store, slot);
+        break;
+    default:
+        add_document(harness, (int)key);
+    }
+}
+
+static void move_visitor(struct call_harness *harness) {
+    const unsigned key = draw(harness, VISITORS);
+    const uint16_t slot = slot_of_number("d:x", key);
+    struct slot_set hidden = {};
+    change(harness, "HSET d:x%u g visitor", key);
+    switch (draw(harness, 5)) {
+    case 0: /* Slots arrive or leave, and the others are shown. */
+        for (unsigned i = key; i < VISITORS; i += 3) {
+            slot_set_add(&hidden, slot_of_number("d:x", i));
+        }
+        for (uint32_t i = 0; i < harness->keyspace->store_count; i++) {
+            store_hide_slots(harness->keyspace->stores[i], &hidden);
+        }
+        break;
+    case 1:
+        store_flush_slot(keyspace_store(harness->keyspace, slot), 0, slot);
+        store_flush_slot(keyspace_store(harness->twin, slot), 0, slot);
+        break;
+    case 2:
+        restore(harness, "d:x", key);
+        break;
+    default:
+        change(harness, "DEL d:x%u", key);
+    }
+}
+
+/* The changes end after a while, so that the shortest steps finish too. */
+static void replace_and_migrate(struct call_harness *harness, unsigned runs) {
+    for (unsigned left = runs < 60 ? draw(harness, 4) : 0; left > 0; left--) {
+        (draw(harness, 3) == 0 ? move_visitor : replace_stable)(harness);
+        if (draw(harness, 2) == 0) {
+            do_housekeeping(harness, 1 + draw(harness, 1000));
+        }
+    }
+}
+
+/* A failure names its seed, and TARN_TEST_SEED repeats only that one. */
+START_TEST(search_is_exact_while_documents_are_replaced_and_migrated) {
+    static const char *const exact[] = {
+        "FT.SEARCH i -@g:{visitor} LIMIT 0 0",
+        "FT.SEARCH i -@g:{visitor} NOCONTENT LIMIT 0 1000",
+        "FT.SEARCH i @n:[5_30]|(@g:{g1}_@s:{s1*}) SORTBY n RETURN 2 n t LIMIT 3 20",
+        "FT.SEARCH i *=>[KNN_30_@v_$b_AS_d] RETURN 1 d LIMIT 0 30" NEAR,
+        "FT.SEARCH i @v:[VECTOR\\_RANGE_0.005_$b] NOCONTENT LIMIT 0 500" NEAR,
+        "FT.AGGREGATE i @n:[0_40] GROUPBY 1 @g REDUCE SUM 1 n AS sum REDUCE COUNT 0 SORTBY 1 @g",
+        "FT.AGGREGATE i *=>[KNN_25_@v_$b] GROUPBY 1 @g REDUCE COUNT 0 SORTBY 1 @g" NEAR,
+        /* No visitor is counted twice either. */
+        "FT.AGGREGATE i * LOAD 1 __key GROUPBY 1 @__key REDUCE COUNT 0 AS c GROUPBY 0 "
+        "REDUCE MAX 1 c",
+    };
+    const char *only = getenv("TARN_TEST_SEED");
+    const uint64_t first = only == nullptr ? 1 : strtoull(only, nullptr, 10);
+    for (uint64_t seed = first; seed < first + (only == nullptr ? SEEDS_OF(8) : 1); seed++) {
+        struct call_harness harness;
+        open_indexed(&harness, seed % 2 == 0 ? STORES : 1);
+        settle(&harness);
+        random_seed(&harness.random, seed);
+        for (unsigned i = 0; i < STABLE; i++) {
+            change(&harness, "HSET d:x%u g visitor", i % VISITORS);
+            add_document(&harness, (int)i);
+        }
+        for (size_t i = 0; i < UNIT_COUNT(exact); i++) {
+            char label[LINE_BYTES];
+            snprintf(label, sizeof(label), "TARN_TEST_SEED=%llu: %s", (unsigned long long)seed,
+                     exact[i]);
+            struct buffer wanted = run(&harness, &(struct way){}, exact[i]);
+            ck_assert_msg(wanted.bytes[0] == '*', "%s: %s", label, wanted.bytes);
+            struct way way = {.step_work = 1 + draw(&harness, SMALL_STEP),
+                              .between = replace_and_migrate};
+            expect_same(run(&harness, &way, exact[i]), &wanted, label);
+            buffer_free(&wanted);
+        }
         call_harness_close(&harness);
     }
 }
@@ -656,6 +814,7 @@ int main(void) {
         page_stays_full_and_true_while_its_winners_change,
         winner_that_is_deleted_at_any_step_is_whole_or_absent,
         key_that_is_created_again_during_the_scan_appears_once,
+        search_is_exact_while_documents_are_replaced_and_migrated,
         steady_expirations_do_not_starve_a_search,
         search_begins_again_if_its_index_is_replaced,
         search_that_outgrows_the_memory_of_a_reply_is_refused,
