@@ -48,6 +48,7 @@
     ROW(MIGRATE_TARGETS, "the idle connections of MIGRATE")                                        \
     ROW(KEY_HOLDS,       "the keys that MIGRATE holds")                                            \
     ROW(WORK_BUDGET,     "the working memory of long commands, and their turns")                   \
+    ROW(TURN_KEEPER,     "the turns of cross-shard searches and slot migrations")                  \
     ROW(REDIS_FILES,     "the RDB files that are made for Redis replicas")                         \
     ROW(CUTTING_TURN,    "who may cut the next image")                                             \
     ROW(CUTTING,         "the chunks of an image that wait to be taken")                           \

@@ -110,7 +110,7 @@ void forwarder_sweep(struct connection *connection) {
     for (struct list *link = forwarder->inlets.next; link != &forwarder->inlets;) {
         struct inlet *inlet = LIST_ENTRY(link, struct inlet, link);
         link = link->next;
-        if (inlet_is_idle(inlet)) {
+        if (inlet_is_idle(inlet) && fanout_of(connection) == nullptr) {
             inlet_free(inlet);
         }
     }

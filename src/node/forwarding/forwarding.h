@@ -18,7 +18,7 @@ struct destination;
 struct forward_link;
 
 /* The number of words in catalog_words.h that run as commands. */
-#define CATALOG_COMMANDS 2
+#define CATALOG_COMMANDS 3
 
 /* What a worker has forwarded since it started. */
 struct forwarding_figures {

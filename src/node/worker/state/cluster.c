@@ -2,6 +2,7 @@
 
 #include "base/compare.h"
 #include "core/cluster/map/map_moves.h"
+#include "core/forwarding/search_layout.h"
 #include "node/worker/state/read_leases.h"
 
 void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) {
@@ -26,7 +27,11 @@ void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) 
     if (!cluster->is_primary) {
         slot_set_clear(&whole);
     }
+    struct slot_set open = {};
+    search_layout_add_open_slots(map, &open);
+    cluster->has_open_slots = !slot_set_is_empty(&open);
     cluster->plain = whole;
+    slot_set_remove_all(&cluster->plain, &open); /* cluster_admit() notes the keys that arrive. */
     cluster->serves_whole = slot_set_has(&whole, SLOT_ANCHOR) && databases_are_open(cluster);
     map_return(before);
 }

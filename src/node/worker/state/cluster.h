@@ -16,6 +16,7 @@
 struct connectivity;
 struct read_leases;
 struct script_evidence;
+struct turn_keeper;
 
 struct cluster {
     struct map *map;    /* borrowed */
@@ -51,6 +52,8 @@ struct cluster {
     struct slot_set staying; /* whole slots that no move takes away: read leases are for them */
     bool keeps_all_slots;    /* all slots of the shard are staying */
     struct read_leases *read_leases; /* read_leases.h */
+    struct turn_keeper *turn_keeper; /* node/worker/admission/turn_keeper.h */
+    bool has_open_slots;             /* some slot of the cluster is migrating key by key */
     /* The slots that the latest CLUSTER command wants to mark or give up. They cannot be
      * locked while has_pending_release is set. The set changes only while workers are stopped. */
     struct slot_set released;

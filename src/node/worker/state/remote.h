@@ -20,6 +20,7 @@
 
 struct command_entry;
 struct connection;
+struct key_digests;
 struct request;
 struct session;
 struct waiter;
@@ -83,6 +84,7 @@ struct remote_client {
     struct remote_wait *resumed; /* for the next blocking command, which clears it; or NULL */
     struct buffer *messages;     /* the worker adds returned_messages.h here; NULL: none return */
     uint32_t queue_index;        /* set by the worker: the command of EXEC that is running */
+    const struct key_digests *copies; /* imported keys that a search omits, or NULL */
 
     /* Memory, on both sides. These fields travel with the connection. */
     size_t arriving_bytes;  /* taken from links, and not yet a whole reply or request */
