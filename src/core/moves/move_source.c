@@ -386,6 +386,13 @@ static void look_at_lag(struct move_source *source, uint64_t lag_bytes) {
     batch->lag_bytes_min = lag_bytes < batch->lag_bytes_min ? lag_bytes : batch->lag_bytes_min;
 }
 
+/* Asks whether the cutover may begin. A wait for searches is no stall. */
+static bool take_turn(struct move_source *source) {
+    const struct move_source_plan *plan = &source->plan;
+    source->batch.advanced_us = source->view->now_us;
+    return plan->data.take_turn == nullptr || plan->data.take_turn(plan->outlet.context);
+}
+
 /* Writes are held only after the digests agree and the target's shard has kept a mark. So neither a
  * large slot nor a slow replica of the target makes clients wait. */
 static void catch_up(struct move_source *source, const struct move_source_progress *progress) {
@@ -401,7 +408,7 @@ static void catch_up(struct move_source *source, const struct move_source_progre
     uint64_t lag_bytes = progress->lag_bytes + (batch->sent_bytes - batch->kept_bytes);
     bool is_near = lag_bytes <= MOVE_LAG_BYTES || batch->looks_in_vain >= LOOKS_IN_VAIN_MAX;
     if (batch->is_compared && batch->has_kept_mark && is_near &&
-        source->view->now_us >= batch->hold_from_us) {
+        source->view->now_us >= batch->hold_from_us && take_turn(source)) {
         set_hold(source, MOVE_HOLD_WRITES);
         enter(source, MOVE_SOURCE_DRAINING);
         return;

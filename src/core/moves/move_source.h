@@ -67,6 +67,9 @@ struct move_source_data {
     void (*digest)(void *context);
     /* Fills the zeroed struct. Only between begin() and end(). */
     void (*progress)(void *context, struct move_source_progress *progress);
+    /* Whether the cutover may begin now, which it then does. Otherwise the step asks again while
+     * the batch is ready. May be NULL. */
+    bool (*take_turn)(void *context);
     /* Ends the stream. Once for each begin() that returned true. */
     void (*end)(void *context);
 };

@@ -33,6 +33,7 @@
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
 #include "node/worker/admission/pin_waits.h"
+#include "node/worker/admission/turn_keeper.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/running/blocking.h"
@@ -678,6 +679,7 @@ static struct cluster_seat *seat_new(struct server *server) {
     seat->face.secret = &server->options->cluster.secret;
     seat->face.sentinel_password = &server->options->cluster.sentinel_requirepass;
     seat->face.connectivity = connectivity_new();
+    seat->face.turn_keeper = turn_keeper_new();
     seat->role = cluster_role_new(seat);
     return seat;
 }
@@ -760,6 +762,7 @@ fail_after_new:
     cluster_role_free(seat->role);
     read_leases_free(seat->face.read_leases);
     connectivity_free(seat->face.connectivity);
+    turn_keeper_free(seat->face.turn_keeper);
     mutex_destroy(&seat->mutex);
     memory_free(seat);
     return code;
@@ -860,6 +863,7 @@ void cluster_close(struct server *server) {
     cluster_role_free(seat->role);
     read_leases_free(seat->face.read_leases);
     connectivity_free(seat->face.connectivity);
+    turn_keeper_free(seat->face.turn_keeper);
     cluster_questions_free(seat);
     cluster_answers_free(seat);
     cluster_overrides_free(&seat->overrides);

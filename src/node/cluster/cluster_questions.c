@@ -5,8 +5,10 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/cluster/map/map_peers.h"
+#include "node/cluster/cluster_plans.h"
 #include "node/config/parts.h"
 #include "node/worker/admission/pin_waits.h"
+#include "node/worker/admission/turn_keeper.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
@@ -31,7 +33,7 @@ struct step {
 };
 
 /* A question refreshes the topology at most once: see needs_refresh(). While it waits for slot
- * locks, it pauses between plans. */
+ * locks or for searches, it pauses between attempts. */
 enum refresh_state { REFRESH_NOT_STARTED, REFRESH_RUNNING, REFRESH_PAUSED, REFRESH_DONE };
 
 /* A CLUSTER command, or those of one EXEC, waiting for the cluster. The seat has a reference until
@@ -46,6 +48,7 @@ struct cluster_question {
     enum refresh_state refresh;
     uint64_t planned_index; /* of the topology that the plan is based on */
     bool is_begun;
+    bool is_planned;
     bool has_outcome;   /* the steps have it ... */
     uint64_t published; /* ... and it is told once the workers see this map */
     struct cluster_wish wish;
@@ -54,6 +57,7 @@ struct cluster_question {
     bool is_local;             /* as in struct cluster_plan */
     bool is_refused_for_locks; /* likewise, for any step */
     int64_t asked_us;          /* on the monotonic clock */
+    struct transfer_turn turn; /* of a question with SETSLOT */
     uint32_t conflicts;
     uint32_t told; /* steps whose outcome EXEC has told */
     uint32_t count;
@@ -137,6 +141,7 @@ static void question_plan(struct cluster_seat *seat, struct cluster_question *qu
     const bool is_repeated = question->is_refused_for_locks;
     slot_set_clear(&face->released);
     question->is_refused_for_locks = false;
+    question->is_planned = true;
     question->planned_index = map->index;
     question->wish = (struct cluster_wish){.kind = CLUSTER_WISH_NOTHING};
     buffer_clear(&question->entry);
@@ -236,14 +241,33 @@ static bool waits_for_locks(const struct cluster_question *question) {
            (clock_monotonic_us() - question->asked_us) / US_PER_MS < PIN_WAITS_STUCK_MS;
 }
 
+/* Whether the question has a SETSLOT, and must still wait for cross-shard searches. That time does
+ * not count toward its wait for slot locks. */
+static bool waits_for_searches(const struct cluster_seat *seat, struct cluster_question *question) {
+    bool sets_slot = false;
+    for (uint32_t i = 0; i < question->count; i++) {
+        sets_slot |= question->steps[i].planner == plan_set_slot;
+    }
+    if (!sets_slot || turn_keeper_begin(seat->face.turn_keeper, &question->turn, true)) {
+        return false;
+    }
+    question->asked_us = clock_monotonic_us();
+    return true;
+}
+
 /* Plans the current question, and answers it or passes it to the cluster's thread. Runs under a
  * stop, and again after a refresh or a pause. */
 static void planning_run(void *context) {
     struct cluster_seat *seat = context;
     struct cluster_question *question = seat->current;
+    if (waits_for_searches(seat, question)) {
+        question->refresh = REFRESH_PAUSED;
+        inbox_send(&seat->inbox, planned, nullptr, 0);
+        return;
+    }
     /* Planners may write to the server log, so a plan that is still valid is kept. Proposed changes
      * and refusals for locks are always planned again, because they depend on keys and locks. */
-    if (question->refresh == REFRESH_NOT_STARTED || question->changes_overrides ||
+    if (!question->is_planned || question->changes_overrides ||
         question->planned_index != seat->face.map->index || question->entry.length > 0 ||
         question->is_refused_for_locks) {
         question_plan(seat, question);
@@ -480,6 +504,7 @@ static void question_end(struct cluster_seat *seat, struct cluster_question *que
         seat->current = NULL;
         atomic_store(&seat->face.has_pending_release, false);
     }
+    turn_keeper_end(seat->face.turn_keeper, &question->turn);
     list_remove(&question->link);
     question_return(question);
     parking_wake(worker->node, HOLD_PLAN);

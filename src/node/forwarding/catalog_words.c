@@ -4,6 +4,7 @@
 #include "core/commands/catalog_changes.h"
 #include "node/forwarding/adopter.h"
 #include "node/forwarding/outlet.h"
+#include "node/forwarding/turn_words.h"
 #include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/gate.h"
 #include "node/worker/running/dispatch.h"
@@ -74,6 +75,7 @@ static const struct command rows[CATALOG_COMMANDS] = {
      .arity = 3,
      .flags = UNSEEN | COMMAND_WRITE,
      .run = adopt_command},
+    {.name = TUNNEL_SURVEY, .arity = 1, .flags = UNSEEN, .session = turn_words_survey},
 };
 
 /* Returns the entry for one of the rows. The statistics count it as FT._LIST. */

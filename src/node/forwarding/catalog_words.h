@@ -8,7 +8,8 @@
  *   adopt-indexes   changes catalog  1 if adoption_may_apply() allowed the replacement, else 0. A
  *                                    node sends this word only to itself
  *
- * The last two run as commands, so they are admitted, logged and acknowledged like any other.
+ * The last two run as commands, so they are admitted, logged and acknowledged like any other. So
+ * does `survey` of turn_words.h.
  *
  * Thread: the connection's home, except as noted.
  */

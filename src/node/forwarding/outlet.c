@@ -5,6 +5,7 @@
 #include "node/forwarding/delegation.h"
 #include "node/forwarding/forward_link.h"
 #include "node/forwarding/forwarder.h"
+#include "node/forwarding/turn_words.h"
 #include "node/worker/access/login.h"
 #include "node/worker/connection/connection_control.h"
 #include "node/worker/connection/connection_input.h"
@@ -141,6 +142,7 @@ static void close_outlet(struct transport *transport) {
     struct outlet *outlet = outlet_of(transport);
     struct connection *connection = outlet->connection;
     connection->home->node->cross_shard->close_outlet(connection);
+    turn_words_release(connection);
     if (outlet->messages.length != 0) {
         return_messages(outlet);
     }

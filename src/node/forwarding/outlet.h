@@ -16,6 +16,7 @@
 #define TARN_FORWARDING_OUTLET_H
 
 #include "core/forwarding/mux.h"
+#include "core/forwarding/search_turns.h"
 #include "node/forwarding/forwarding.h"
 #include "node/forwarding/tunnel_words.h"
 
@@ -33,7 +34,7 @@ struct outlet {
 
     /* What travels with the connection. */
     unsigned mode;           /* enum tunnel_mode */
-    int64_t expected_digest; /* with TUNNEL_EXPECTS or TUNNEL_DELEGATED */
+    int64_t expected_digest; /* with TUNNEL_EXPECTS, _DELEGATED or _SEARCHES */
     uint64_t budget_end;     /* the offset in the output at which the budget ends; 0: none */
     bool is_refusing;
     bool is_recalled;                /* the next request is refused: overdue.h */
@@ -43,6 +44,7 @@ struct outlet {
     char *missing_user;              /* that the front has named, or NULL */
     struct buffer messages;          /* for the entry node: returned_messages.h */
     struct remote_wait resumed;      /* valid while remote_client.resumed points to it */
+    struct search_claim claim;       /* turn_words.h */
 };
 
 /* A word of the front with its arguments. */

@@ -10,6 +10,7 @@
 #include "node/forwarding/outlet_wishes.h"
 #include "node/forwarding/replica_reads.h"
 #include "node/forwarding/tunnel_words.h"
+#include "node/forwarding/turn_words.h"
 #include "node/worker/access/login.h"
 #include "node/worker/admission/slot_admission.h"
 #include "node/worker/connection/connection_control.h"
@@ -214,6 +215,12 @@ static const struct {
     {TUNNEL_LISTEN, 2, outlet_take_listen},
     {TUNNEL_UNLISTEN, 2, outlet_take_unlisten},
     {TUNNEL_CONFIRM, 0, outlet_take_confirm},
+    {TUNNEL_LAYOUT, 1, turn_words_take_layout},
+    {TUNNEL_MAY_CLAIM, 1, turn_words_take_may_claim},
+    {TUNNEL_CLAIM, 0, turn_words_take_claim},
+    {TUNNEL_OMIT, 1, turn_words_take_omit},
+    {TUNNEL_VALIDATE, 0, turn_words_take_validate},
+    {TUNNEL_RELEASE, 0, turn_words_take_release},
 };
 
 /* Whether the request is a word of the front. */
@@ -327,7 +334,10 @@ bool outlet_allows(const struct worker *worker, const struct connection *connect
         (request->command->command->rules & RULE_RUNS_SCRIPT) != 0) {
         return false;
     }
-    if (UNLIKELY((mode & TUNNEL_EXPECTS) != 0)) {
+    if (UNLIKELY((mode & (TUNNEL_EXPECTS | TUNNEL_SEARCHES)) != 0)) {
+        if ((mode & TUNNEL_SEARCHES) != 0) {
+            return turn_words_allow(connection);
+        }
         const struct cluster *own = worker->node->cluster;
         return connection->outlet->expected_digest ==
                destination_shard_digest(own->map, own->map->nodes[own->myself].shard);

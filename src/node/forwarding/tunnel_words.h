@@ -23,7 +23,7 @@
  *   unlisten  is_pattern name    ends that subscription
  *   confirm                      asks for the push `confirmed`
  *
- * catalog_words.h has the words about search indexes.
+ * catalog_words.h and turn_words.h have the words about search indexes and searches.
  *
  * The owner's words are refusals (core/forwarding/flight.h), and pushes in the form of RESP3,
  * whatever the client's protocol is:
@@ -117,6 +117,8 @@ enum tunnel_mode {
     /* The client has disconnected during a severe overload (overload.h), which the owner cannot see
      * itself. */
     TUNNEL_OVERLOADED = 1 << 26,
+    /* The request is part of a cross-shard search, and runs only while turn_words_allow(). */
+    TUNNEL_SEARCHES = 1 << 27,
 };
 
 #endif

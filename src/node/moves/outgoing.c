@@ -9,6 +9,8 @@
 #include "node/moves/move_dial.h"
 #include "node/moves/move_libraries.h"
 #include "node/replication/feeding/replica_links.h"
+#include "node/worker/admission/turn_keeper.h"
+#include "node/worker/state/cluster.h"
 #include "node/worker/state/read_leases.h"
 #include "node/worker/state/stop.h"
 
@@ -23,6 +25,7 @@ struct outgoing {
     struct move_dial dial;
     struct batch_feed *feed; /* NULL: between two batches */
     struct batch_pins pins;
+    struct transfer_turn turn;  /* lasts while writes are held */
     uint64_t libraries_version; /* that the batch has sent */
     uint64_t catalog_sent;      /* likewise: move_catalog.h */
     uint64_t image_due_us;      /* when the move's rate allows the next image */
@@ -73,12 +76,24 @@ static void look_for_whole_keys(void *context) {
     outgoing->has_whole_keys |= keyspace_whole_keys(outgoing->side.moves->node->keyspace) > 0;
 }
 
+static struct turn_keeper *keeper_of(const struct outgoing *outgoing) {
+    return outgoing->side.moves->node->cluster->turn_keeper;
+}
+
+static bool data_take_turn(void *context) {
+    struct outgoing *outgoing = context;
+    return turn_keeper_begin(keeper_of(outgoing), &outgoing->turn, true);
+}
+
 /* Replaces the hold on the batch. Each hold waits for transactions over shards anew. */
 static void hold_batch(void *context, const struct slot_set *slots, enum move_hold hold) {
     struct outgoing *outgoing = context;
     batch_pins_end(&outgoing->pins, &outgoing->side);
     outgoing->is_final = false;
     move_side_hold(&outgoing->side, slots, hold);
+    if (hold == MOVE_HOLD_NONE) {
+        turn_keeper_end(keeper_of(outgoing), &outgoing->turn);
+    }
 }
 
 /* Notes when no write can come any more under the hold. The map learns of the first key in a whole
@@ -303,6 +318,7 @@ struct move_side *outgoing_new(struct moves *moves, const unsigned char id[MAP_I
                  .next = data_next,
                  .digest = data_digest,
                  .progress = data_progress,
+                 .take_turn = data_take_turn,
                  .end = data_end},
         .dial = dial_target,
     };

@@ -7,6 +7,8 @@
 #include "base/units.h"
 #include "core/store/spread_keys.h"
 #include "node/worker/admission/pin_waits.h"
+#include "node/worker/admission/turn_keeper.h"
+#include "node/worker/state/cluster.h"
 
 #include <string.h>
 
@@ -274,16 +276,8 @@ static void run_rescue_job(struct migrate_job *job) {
     end_rescue_job(job, !is_skipped && migrate_leftovers(job));
 }
 
-/* Does all of a job, and answers its client if it has one. */
-static void run(struct migrate_job *job) {
-    if (job->is_leftover && job->plan.copies) {
-        run_rescue_job(job);
-        return;
-    }
-    if (job->is_leftover) {
-        migrate_leftovers(job);
-        return;
-    }
+/* Runs the job of a MIGRATE command, and answers its client. */
+static void run_command(struct migrate_job *job) {
     switch (migrate_begin(job, MIGRATE_START)) {
     case MIGRATE_DONE:
         migrate_transfer(job);
@@ -308,6 +302,32 @@ static void run(struct migrate_job *job) {
         break;
     }
     answer_client(job);
+}
+
+/* The same in a cluster, after the cross-shard searches that have their turn. A job inside EXEC
+ * cannot wait, so they begin again. */
+static void run_in_turn(struct migrate_job *job, struct turn_keeper *keeper) {
+    struct transfer_turn turn = {};
+    bool may_wait = job->worker == nullptr;
+    while (!turn_keeper_begin(keeper, &turn, may_wait)) {
+        may_wait = wait_for_retry(job->migrate);
+    }
+    run_command(job);
+    turn_keeper_end(keeper, &turn);
+}
+
+/* Does all of a job, and answers its client if it has one. */
+static void run(struct migrate_job *job) {
+    const struct cluster *cluster = job->migrate->node->cluster;
+    if (job->is_leftover && job->plan.copies) {
+        run_rescue_job(job);
+    } else if (job->is_leftover) {
+        migrate_leftovers(job);
+    } else if (cluster != nullptr) {
+        run_in_turn(job, cluster->turn_keeper);
+    } else {
+        run_command(job);
+    }
 }
 
 void migrate_run_here(struct migrate_job *job, struct worker *worker) {

@@ -7,6 +7,7 @@
 #ifndef TARN_WORKER_SEARCH_REACH_H
 #define TARN_WORKER_SEARCH_REACH_H
 
+#include "core/forwarding/search_layout.h"
 #include "node/worker/state/cluster.h"
 
 /* It ends with a period, because " script: NAME" may follow. */
@@ -36,7 +37,32 @@ static inline bool search_reach_spans_shards(const struct cluster *cluster, uint
     const struct map *map = cluster->map;
     const uint16_t anchor = map->slots[SLOT_ANCHOR].owner;
     return !cluster_keeps_whole(cluster, database) && anchor != MAP_NOBODY &&
-           map->shards[anchor].slots != map->slots_owned;
+           (map->shards[anchor].slots != map->slots_owned || cluster->has_open_slots);
+}
+
+/* Whether the node may store keys that the FT command must not count: search_layout.h. A deletion
+ * removes every copy. */
+static inline bool search_reach_omits_keys(const struct cluster *cluster,
+                                           const struct connection *connection,
+                                           const struct queued_command *command) {
+    if (cluster == nullptr || cluster_keeps_whole(cluster, connection->database) ||
+        (command->command->command->flags & COMMAND_WRITE) != 0) {
+        return false;
+    }
+    const uint16_t shard = cluster->map->nodes[cluster->myself].shard;
+    for (uint32_t slot = 0; (slot = slot_set_next(&cluster->unsaved, slot)) < SLOTS; slot++) {
+        if (!search_layout_imports(cluster->map, shard, (uint16_t)slot)) {
+            return true;
+        }
+    }
+    return connection->remote.copies != nullptr;
+}
+
+/* Whether such a command counts this key. */
+static inline bool search_reach_shows(const struct cluster *cluster,
+                                      const struct connection *connection, struct span key) {
+    return search_layout_shows(cluster->map, cluster->map->nodes[cluster->myself].shard,
+                               connection->remote.copies, key);
 }
 
 /* Whether forwarding routes this request of a client of the main port. That is so for an FT command

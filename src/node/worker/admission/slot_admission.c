@@ -6,6 +6,7 @@
 #include "core/search/run/search_merge.h"
 #include "node/worker/admission/admission.h"
 #include "node/worker/admission/search_reach.h"
+#include "node/worker/admission/turn_keeper.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/request/blocked.h"
 #include "node/worker/request/client_transaction.h"
@@ -626,6 +627,10 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
         return CLUSTER_REFUSED;
     }
     if (LIKELY(kind == REDIRECT_NONE)) {
+        if (UNLIKELY((command.command->command->flags & COMMAND_ASKING) != 0) &&
+            cluster->turn_keeper != nullptr) {
+            turn_keeper_note_arrival(cluster->turn_keeper);
+        }
         return CLUSTER_SERVED;
     }
     struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
