@@ -6,6 +6,7 @@
 #include "core/search/run/search_host.h"
 #include "core/search/syntax/syntax_error.h"
 #include "node/worker/access/permission.h"
+#include "node/worker/admission/search_reach.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/gate.h"
@@ -45,6 +46,18 @@ struct long_search {
 static bool may_read_key(const struct search_host *host, struct span key) {
     const struct searching *searching = (const struct searching *)host;
     return permit_found_key(searching->connection->user, &searching->attempt, key);
+}
+
+/* These two replace the user's functions on a node that stores keys of other shards. */
+static bool may_read_own_key(const struct search_host *host, struct span key) {
+    const struct searching *searching = (const struct searching *)host;
+    const struct connection *connection = searching->connection;
+    return search_reach_shows(searching->worker->node->cluster, connection, key) &&
+           ((connection->flags & CONNECTION_RESTRICTED) == 0 || may_read_key(host, key));
+}
+
+static bool covers_no_prefix(const struct search_host *, struct span, enum key_right) {
+    return false;
 }
 
 static bool may_use_prefix(const struct search_host *host, struct span prefix,
@@ -114,6 +127,10 @@ static void begin_run(struct searching *searching, const struct long_call *run) 
         searching->attempt = permission_attempt(run->connection, run->request);
         searching->host.may_read_key = may_read_key;
         searching->host.may_use_prefix = may_use_prefix;
+    }
+    if (search_reach_omits_keys(run->worker->node->cluster, run->connection, run->request)) {
+        searching->host.may_read_key = may_read_own_key;
+        searching->host.may_use_prefix = covers_no_prefix;
     }
 }
 
