@@ -13,6 +13,7 @@ bool search_turns_may_claim(const struct search_turns *turns, int64_t now_ms, in
 
 void search_turns_claim(struct search_turns *turns, struct search_claim *claim, int64_t now_ms,
                         int64_t limit_ms) {
+    claim->is_surveyed = false;
     if (claim->is_held) {
         return;
     }

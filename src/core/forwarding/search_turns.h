@@ -58,7 +58,8 @@ struct transfer_turn {
 
 /* Whether a search that has waited for `waited_ms` may claim its turn. */
 bool search_turns_may_claim(const struct search_turns *turns, int64_t now_ms, int64_t waited_ms);
-/* Makes new transfers wait, for at most `limit_ms`. Does nothing if the claim is held already. */
+/* Makes new transfers wait, for at most `limit_ms`. A claim that is held already is not extended,
+ * and only forgets its survey. */
 void search_turns_claim(struct search_turns *turns, struct search_claim *claim, int64_t now_ms,
                         int64_t limit_ms);
 /* Starts the claim's validity. Returns false while a transfer is in progress. */
