@@ -250,6 +250,90 @@ static void check_deletion(const struct world *world) {
     redisFree(client);
 }
 
+/* Sends SETSLOT for the slot of the tag {b}, which FIRST owns at first. */
+static void set_slot(const struct server *node, const char *state, const struct server *peer) {
+    char command[128];
+    snprintf(command, sizeof(command), "CLUSTER SETSLOT 3300 %s %.40s", state,
+             peer == nullptr ? "" : node_id(peer).bytes);
+    expect_prefix(node_ask(node, command), "+OK");
+}
+
+/* Sends a MIGRATE from FIRST to SECOND on a connection to FIRST. */
+static void send_migrate(const struct world *world, redisContext *source, const char *key,
+                         const char *option) {
+    char command[128];
+    snprintf(command, sizeof(command), "MIGRATE 127.0.0.1 %d %s 0 60000 %s",
+             world->nodes[SECOND].port, key, option);
+    client_send(source, command);
+}
+
+/* Sends a search, and returns once FIRST has answered its survey, which counts as FT._LIST. The
+ * search then waits for LAST. */
+static void begin_slow_search(const struct world *world, redisContext *client) {
+    barrier_cluster(world->nodes, NODES);
+    expect_prefix(node_ask(&world->nodes[FIRST], "CONFIG RESETSTAT"), "+OK");
+    expect_prefix(node_ask(&world->nodes[LAST], "CLIENT PAUSE 200 ALL"), "+OK");
+    client_send(client, "FT.SEARCH tagged * LIMIT 0 0");
+    node_expect_soon(&world->nodes[FIRST], "cmdstat_ft._list:", "INFO commandstats");
+}
+
+/* Reads the reply to that search, which must not have begun again. */
+static void expect_one_attempt(const struct world *world, redisContext *client) {
+    EXPECT_NEXT(client, "[:4]");
+    const struct reply_text statistics = node_ask(&world->nodes[FIRST], "INFO commandstats");
+    ck_assert_msg(strstr(statistics.bytes, "ft._list:calls=1,"), "%s", statistics.bytes);
+}
+
+/* Four documents migrate key by key from FIRST to SECOND. */
+static void check_open_slot(const struct world *world) {
+    const struct server *nodes = world->nodes;
+    const char *count = "FT.SEARCH tagged * LIMIT 0 0";
+    redisContext *source = server_connect(&nodes[FIRST]);
+    redisContext *client = standalone_connect(&nodes[REPLICA]);
+    EXPECT(client, "+OK", "FT.CREATE tagged PREFIX 1 {b} " SCHEMA);
+    for (int i = 1; i <= 4; i++) {
+        freeReplyObject(redisCommand(source, "HSET {b}%d price %d", i, i));
+    }
+    set_slot(&nodes[SECOND], "IMPORTING", &nodes[FIRST]);
+    set_slot(&nodes[FIRST], "MIGRATING", &nodes[SECOND]);
+    send_migrate(world, source, "{b}1", "COPY");
+    EXPECT_NEXT(source, "+OK");
+    EXPECT(client, "[:4]", count);
+
+    /* MIGRATE, SETSLOT and an atomic migration wait for a search. */
+    begin_slow_search(world, client);
+    send_migrate(world, source, "{b}2", "");
+    EXPECT_NEXT(source, "+OK");
+    expect_one_attempt(world, client);
+    begin_slow_search(world, client);
+    set_slot(&nodes[FIRST], "STABLE", nullptr);
+    expect_one_attempt(world, client);
+    set_slot(&nodes[FIRST], "MIGRATING", &nodes[SECOND]);
+    begin_slow_search(world, client);
+    const struct reply_text id = move_begin(&nodes[SECOND], "0 0");
+    move_expect_end(&nodes[SECOND], &id, "completed");
+    expect_one_attempt(world, client);
+
+    /* In a transaction, MIGRATE cannot wait, and takes a key that the survey has listed. */
+    begin_slow_search(world, client);
+    EXPECT(source, "+OK", "MULTI");
+    send_migrate(world, source, "{b}3", "");
+    EXPECT_NEXT(source, "+QUEUED");
+    EXPECT(source, "[+OK]", "EXEC");
+    EXPECT_NEXT(client, "[:4]");
+
+    /* Without the mark, clients cannot reach SECOND's keys. Deletion removes them, too. */
+    set_slot(&nodes[SECOND], "STABLE", nullptr);
+    set_slot(&nodes[FIRST], "STABLE", nullptr);
+    EXPECT(client, "[:2]", count);
+    set_slot(&nodes[SECOND], "IMPORTING", &nodes[FIRST]);
+    EXPECT(client, "+OK", "FT.DROPINDEX tagged DD");
+    set_slot(&nodes[SECOND], "STABLE", nullptr);
+    EXPECT(client, ":60", "DBSIZE");
+    redisFree(client);
+    redisFree(source);
+}
+
 /* SECOND gives slots to a shard that has answered already, and only then gets to its question. */
 static void check_late_shard(const struct world *world) {
     redisContext *client = server_connect(&world->nodes[REPLICA]);
@@ -318,6 +402,7 @@ START_TEST(a_cluster_answers_like_one_server_through_faults_and_migrations) {
     check_restricted_user(&world);
     check_shard_that_is_down(&world);
     check_deletion(&world);
+    check_open_slot(&world);
     check_late_shard(&world);
     check_migration_and_failover(&world);
     check_flush(&world);
