@@ -16,17 +16,17 @@
  *
  *   await the turn -> claim and survey -> merge, or show and delete -> validate -> reply, or drop
  */
-#include "core/forwarding/search_layout.h"
 #include "node/forwarding/fanout_kinds.h"
-#include "node/forwarding/forwarder.h"
-#include "node/forwarding/turn_words.h"
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "core/forwarding/search_layout.h"
 #include "core/search/run/search_merge.h"
 #include "core/search/run/search_request.h"
 #include "core/store/features.h"
 #include "node/forwarding/catalog_words.h"
+#include "node/forwarding/forwarder.h"
+#include "node/forwarding/turn_words.h"
 #include "node/worker/admission/search_reach.h"
 #include "node/worker/connection/connection_output.h"
 
@@ -36,7 +36,7 @@
 
 #define NEEDS_UPGRADE                                                                              \
     "TRYAGAIN A search cannot be exact while a slot migrates key by key and a node runs Tarn "     \
-    "0.5. Finish the migration, or upgrade all nodes"
+    "0.5.0. Finish the migration, or upgrade all nodes"
 
 enum stage { STAGE_BEGIN, STAGE_ASK, STAGE_ANSWERED };
 
