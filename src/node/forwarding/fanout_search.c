@@ -7,7 +7,7 @@
  *                                      documents -> the deciding shard drops the definition
  *   anything else, or only one shard   the deciding shard
  *
- * All answers of all rounds belong to one layout (core/forwarding/search_layout.h), so each key
+ * All answers of all rounds belong to one layout (core/cluster/map/search_layout.h), so each key
  * counts exactly once. If the layout changes, the request begins again. It also does if a shard has
  * not adopted the current definitions yet. Retries end after cluster-forward-timeout.
  *
@@ -20,7 +20,7 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
-#include "core/forwarding/search_layout.h"
+#include "core/cluster/map/search_layout.h"
 #include "core/search/run/search_merge.h"
 #include "core/search/run/search_request.h"
 #include "core/store/features.h"

@@ -1,7 +1,7 @@
 #include "node/forwarding/turn_words.h"
 
 #include "base/compare.h"
-#include "core/forwarding/search_layout.h"
+#include "core/cluster/map/search_layout.h"
 #include "node/worker/admission/turn_keeper.h"
 #include "node/worker/running/dispatch.h"
 #include "node/worker/state/cluster.h"
@@ -19,12 +19,6 @@ static void answer(const struct word *word, bool is_true) {
     const struct reply_mark mark = reply_mark_here(&word->connection->reply);
     reply_integer(&word->connection->reply, is_true);
     dispatch_end_reply(word->worker, word->connection, mark);
-}
-
-/* Replaces the keys that the tunnel's searches omit. */
-static void set_copies(struct connection *connection, const struct key_digests *copies) {
-    key_digests_free(connection->remote.copies);
-    connection->remote.copies = copies;
 }
 
 /* ---- validation ---- */
@@ -73,7 +67,7 @@ void turn_words_release(struct connection *connection) {
     if (claim->is_held && cluster_of(connection) != nullptr) {
         turn_keeper_release(keeper_of(connection), claim);
     }
-    set_copies(connection, nullptr);
+    remote_set_copies(connection, nullptr);
 }
 
 bool turn_words_take_release(const struct word *word) {
@@ -143,6 +137,6 @@ void turn_words_survey(struct session *session) {
 }
 
 bool turn_words_take_omit(const struct word *word) {
-    set_copies(word->connection, key_digests_new(word->args[0]));
+    remote_set_copies(word->connection, key_digests_new(word->args[0]));
     return word->connection->remote.copies != nullptr;
 }

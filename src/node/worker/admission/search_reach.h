@@ -7,7 +7,7 @@
 #ifndef TARN_WORKER_SEARCH_REACH_H
 #define TARN_WORKER_SEARCH_REACH_H
 
-#include "core/forwarding/search_layout.h"
+#include "core/cluster/map/search_layout.h"
 #include "node/worker/state/cluster.h"
 
 /* It ends with a period, because " script: NAME" may follow. */

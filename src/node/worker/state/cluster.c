@@ -2,7 +2,7 @@
 
 #include "base/compare.h"
 #include "core/cluster/map/map_moves.h"
-#include "core/forwarding/search_layout.h"
+#include "core/cluster/map/search_layout.h"
 #include "node/worker/state/read_leases.h"
 
 void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) {

@@ -1,5 +1,6 @@
 #include "node/worker/state/remote.h"
 
+#include "core/forwarding/key_digests.h"
 #include "node/worker/state/connection_state.h"
 #include "node/worker/state/worker.h"
 
@@ -16,6 +17,12 @@ void remote_operation_end(struct connection *connection, const struct remote_ope
     ASSERT(connection->remote.operation == operation);
     connection->remote.operation = NULL;
     connection->remote.operation_bytes = 0;
+}
+
+void remote_set_copies(struct connection *connection, const struct key_digests *copies) {
+    ASSERT(connection->face == FACE_TUNNEL);
+    key_digests_free(connection->remote.copies);
+    connection->remote.copies = copies;
 }
 
 void remote_notify(struct connection *connection, const struct remote_event *event) {

@@ -100,6 +100,8 @@ void remote_operation_begin(struct connection *connection, struct remote_operati
                             const struct remote_operation_kind *kind);
 /* Detaches the connection's operation. The caller frees the operation. */
 void remote_operation_end(struct connection *connection, const struct remote_operation *operation);
+/* Replaces the keys that a tunnel's searches omit, and frees the former ones. Accepts NULL. */
+void remote_set_copies(struct connection *connection, const struct key_digests *copies);
 
 static inline bool remote_is_in_transaction(const struct remote_client *client) {
     return client->operation != NULL && client->operation->kind->is_transaction;

@@ -3,7 +3,7 @@
 #include "core/forwarding/search_turns.h"
 
 #include "base/random.h"
-#include "core/forwarding/search_layout.h"
+#include "core/cluster/map/search_layout.h"
 #include "tests/unit/core/cluster/map/maps.h"
 
 constexpr int64_t LIMIT_MS = 400;

@@ -11,8 +11,8 @@
  *
  * Pure functions of a topology.
  */
-#ifndef TARN_FORWARDING_SEARCH_LAYOUT_H
-#define TARN_FORWARDING_SEARCH_LAYOUT_H
+#ifndef TARN_MAP_SEARCH_LAYOUT_H
+#define TARN_MAP_SEARCH_LAYOUT_H
 
 #include "core/cluster/map/map.h"
 #include "core/forwarding/key_digests.h"

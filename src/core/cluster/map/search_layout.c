@@ -1,4 +1,4 @@
-#include "core/forwarding/search_layout.h"
+#include "core/cluster/map/search_layout.h"
 
 #include "base/hash/hash.h"
 
