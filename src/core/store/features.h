@@ -5,7 +5,8 @@
  *   LEVEL  FROM   WHAT
  *   0-13   0.1.0  the parts of a cluster's stored state, which are listed below
  *   14     0.5.0  everything that 0.5.0 knows. Nodes below this level are refused
- *   15     0.6.0  the override write-quorum auto; stored numbers in the rows of FT.AGGREGATE
+ *   15     0.6.0  the override write-quorum auto. For cross-shard searches: stored numbers in rows,
+ *                 the rounds for pages, and turns with slot migrations
  */
 #ifndef TARN_STORE_FEATURES_H
 #define TARN_STORE_FEATURES_H
@@ -22,7 +23,7 @@ enum {
 
     FEATURES_OLDEST = 14,
     FEATURES_DEFAULTS = 15,
-    FEATURES_NUMBERS = 15,
+    FEATURES_SEARCH = 15,
     FEATURES_KNOWN = FEATURES_DEFAULTS, /* by this version */
 };
 

@@ -25,6 +25,7 @@
 #include "core/search/run/search_request.h"
 #include "core/store/features.h"
 #include "node/forwarding/catalog_words.h"
+#include "node/forwarding/collecting.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/turn_words.h"
 #include "node/worker/admission/search_reach.h"
@@ -129,16 +130,10 @@ static struct search_merge *merge_new(const struct node *node,
     struct search_merge *merge =
         search_merge_new(name, (void *)args.bytes, command->args_count + suffix.count);
     buffer_free(&args);
-    return merge;
-}
-
-/* Shards of 0.5.0 cannot send the ranks and the contents of hits in separate rounds. */
-static void allow_pages(struct search_merge *merge, struct features *features) {
-    struct buffer ignored = BUFFER_EMPTY;
-    if (features_ask(features, FEATURES_DEFAULTS, &ignored) == FEATURES_GRANTED) {
+    if (atomic_load(&node->features.agreed) >= FEATURES_SEARCH) {
         search_merge_allow_pages(merge);
     }
-    buffer_free(&ignored);
+    return merge;
 }
 
 /* Makes the same shards' questions due for another round. */
@@ -158,9 +153,7 @@ static void begin_first_round(struct fanout *fanout) {
     begin_round(fanout, search_reach_deletes(&command) ? ROUND_SHOW : ROUND_MERGE);
     own->is_first_round = true;
     if (own->round == ROUND_MERGE) {
-        struct node *node = fanout->connection->home->node;
-        own->merge = merge_new(node, &command);
-        allow_pages(own->merge, &node->features);
+        own->merge = merge_new(node_of(fanout), &command);
     }
 }
 
@@ -225,6 +218,7 @@ static void restart(struct fanout *fanout) {
     }
     fanout->stage = STAGE_BEGIN;
     connection->home->forwarding->figures.retries++;
+    collecting_yield(connection);
     forwarding_pause(connection, pause_ms);
     connection_mark_output(connection);
 }

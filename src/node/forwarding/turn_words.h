@@ -36,7 +36,7 @@ constexpr size_t SURVEY_KEYS_MAX = 1'000'000;
 
 /* Whether all nodes of the cluster know these words. Any thread. */
 static inline bool turn_words_are_known(const struct node *node) {
-    return atomic_load(&node->features.agreed) >= FEATURES_DEFAULTS;
+    return atomic_load(&node->features.agreed) >= FEATURES_SEARCH;
 }
 
 /* These act on the word of their name, and return false if its arguments are invalid. */

@@ -26,7 +26,7 @@ bool property_number(const struct property *property, double *number);
 /* A total order: null, NaN, the other numbers, and then texts by their bytes. */
 int property_compare(const struct property *one, const struct property *other);
 
-/* Appends a form that is equal for equal values with equal texts. Only nodes of FEATURES_NUMBERS
+/* Appends a form that is equal for equal values with equal texts. Only nodes of FEATURES_SEARCH
  * can read that of a number with a text. */
 void property_write(struct buffer *bytes, const struct property *property);
 /* Takes such a form from the front. Returns false if it is invalid. */

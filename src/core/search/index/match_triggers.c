@@ -248,6 +248,13 @@ static void find_triggers(struct matcher *matcher) {
     matcher->work += count * NODE_WORK;
 }
 
+size_t match_triggers_bytes(const struct match_triggers *triggers) {
+    return triggers == nullptr ? 0
+                               : memory_block_bytes(triggers) + triggers->texts.capacity +
+                                     triggers->ranges.capacity +
+                                     (triggers->buckets_mask + 1) * sizeof(*triggers->buckets);
+}
+
 void match_triggers_free(struct match_triggers *triggers) {
     if (triggers != nullptr) {
         buffer_free(&triggers->texts);

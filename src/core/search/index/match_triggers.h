@@ -25,6 +25,8 @@ constexpr uint64_t MATCH_WIDE_WEIGHT_MIN = 48;
 void match_triggers_begin_row(struct matcher *matcher, const struct index_row *row);
 /* The slow half of match_first_operand(). */
 void match_triggers_fire(struct matcher *matcher);
+/* Returns the memory of the triggers, which may be null. */
+size_t match_triggers_bytes(const struct match_triggers *triggers);
 void match_triggers_free(struct match_triggers *triggers);
 
 /* Returns the first operand that can matter for the current row, or NODE_NONE. */

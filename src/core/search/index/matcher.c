@@ -120,7 +120,8 @@ void matcher_free(struct matcher *matcher) {
 }
 
 size_t matcher_bytes(const struct matcher *matcher) {
-    size_t bytes = memory_block_bytes(matcher) + matcher->gathering.term.capacity;
+    size_t bytes = memory_block_bytes(matcher) + matcher->gathering.term.capacity +
+                   matcher->scored_nodes.capacity + match_triggers_bytes(matcher->triggers);
     for (uint32_t i = 0; i < MATCH_SETS_MAX; i++) {
         const struct row_set *set = &matcher->sets[i].rows;
         bytes += set->words != nullptr ? memory_block_bytes(set->words) : set->listed.capacity;

@@ -37,6 +37,8 @@ constexpr size_t OFFERED_OFFSET_MAX = 50;
 #define CANDIDATE_WORK 12
 #define HIT_WORK 30
 #define FIND_WORK 10
+/* The work between two checks of TIMEOUT in a transaction or a script. */
+constexpr int64_t TIMED_WORK = 20000;
 
 #define INVALID_QUESTION "ERR The argument of " SEARCH_PART_WORD " is invalid"
 
@@ -120,10 +122,14 @@ static void charge_copy(struct search *search, size_t bytes) {
     search->host->work_left -= (int64_t)(bytes / SEARCH_COPIED_BYTES_PER_WORK);
 }
 
-/* Ends the search with an error if it has outgrown the memory that a reply may have. */
+/* Ends the run if the state has reached the host's limit. Ends the search with an error if it has
+ * outgrown the memory that a reply may have. */
 static bool check_memory(struct search *search) {
     const size_t bytes = result_bytes(search);
     search->has_grown = false;
+    if (bytes >= search->host->state_bytes_max) {
+        search->host->work_left = SMALLER(search->host->work_left, 0);
+    }
     const bool is_too_large = search->reader.status == ROW_TOO_LARGE || search->output.lacks_memory;
     if (bytes < search->checked_bytes && !is_too_large) {
         return true;
@@ -636,13 +642,39 @@ static bool send_reply(struct search *search) {
 
 /* ---- runs ---- */
 
-void search_resume(struct call *call) {
+/* Continues the search until it ends, or the run has to end. */
+static void run_phases(struct search *search) {
     /* Each returns false if the run has to end. */
     static bool (*const phases[PHASE_END])(struct search * search) = {
         [PHASE_COUNT] = count,      [PHASE_FIND] = find, [PHASE_SCAN] = scan,
         [PHASE_SORT] = sort,        [PHASE_LOAD] = load, [PHASE_WRITE] = write_output,
         [PHASE_REPLY] = send_reply,
     };
+    while (!search->is_stale && search->phase != PHASE_END && phases[search->phase](search)) {
+    }
+}
+
+/* Runs a search that may not pause until it ends, or until its TIMEOUT. The time begins once its
+ * indexes are up to date, and nothing can change them afterward. */
+static void run_timed(struct search *search) {
+    struct search_host *host = search->host;
+    struct row_source sources[KEYSPACE_STORES_MAX];
+    if (!settle_all(search, sources)) {
+        return;
+    }
+    const int64_t began_us = host->clock_us();
+    do {
+        host->work_left = TIMED_WORK;
+        run_phases(search);
+    } while (search->phase != PHASE_END &&
+             !search_has_timed_out(host->timeout_ms, host->clock_us() - began_us));
+    if (search->phase != PHASE_END) {
+        reply_error(search->call->reply, SEARCH_TIMEOUT_ERROR);
+        search->phase = PHASE_END;
+    }
+}
+
+void search_resume(struct call *call) {
     struct search_host *host = call->environment->search_host;
     struct search *search = host->state;
     search->call = call;
@@ -652,7 +684,10 @@ void search_resume(struct call *call) {
         search->has_paused &&
         search->checks_keys != search_host_confines(host, search->request->definition);
     search->awaited_count = 0;
-    while (!search->is_stale && search->phase != PHASE_END && phases[search->phase](search)) {
+    if (!host->may_pause && host->timeout_ms != 0 && host->clock_us != nullptr) {
+        run_timed(search);
+    } else {
+        run_phases(search);
     }
     if (search->is_stale) {
         search_free(search);

@@ -33,7 +33,7 @@ struct search_host {
     size_t state_bytes_max; /* the run also ends once the state has this size */
     bool may_pause;
     int64_t (*clock_us)(void); /* for the TIMEOUT of a run that may not pause; or NULL */
-    bool has_old_nodes; /* the cluster has not agreed on FEATURES_NUMBERS */
+    bool has_old_nodes;        /* the cluster has not agreed on FEATURES_SEARCH */
     /* The user's key patterns. Both functions are NULL for a user who may use all keys. */
     bool (*may_read_key)(const struct search_host *host, struct span key);
     bool (*may_use_prefix)(const struct search_host *host, struct span prefix,

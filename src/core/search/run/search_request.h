@@ -70,7 +70,7 @@ struct search_arguments {
     /* search-default-dialect, or 0 for a question between nodes. Such a question lacks DIALECT only
      * if its entry node runs 0.5.0, and so uses dialect 1. */
     unsigned default_dialect;
-    bool is_for_old_node; /* the entry node may be below FEATURES_NUMBERS */
+    bool is_for_old_node; /* the entry node may be below FEATURES_SEARCH */
 };
 
 /* Returns NULL if the arguments are invalid, and then appends the text of an error reply. */

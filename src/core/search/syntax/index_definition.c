@@ -651,15 +651,6 @@ void index_definition_release(struct index_definition *definition) {
     memory_free(definition);
 }
 
-bool index_definition_covers(const struct index_definition *definition, struct span key) {
-    for (uint32_t i = 0; i < definition->prefixes_count; i++) {
-        if (span_starts_with(key, definition->prefixes[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
 bool index_definition_is_stop_word(const struct index_definition *definition, struct span word) {
     if (!definition->has_own_stop_words && word.length > sizeof("their") - 1) {
         return false;

@@ -80,8 +80,6 @@ struct index_definition *index_definition_parse(struct span name, struct span so
 struct index_definition *index_definition_hold(struct index_definition *definition);
 void index_definition_release(struct index_definition *definition);
 
-/* Whether the key begins with one of the prefixes. */
-bool index_definition_covers(const struct index_definition *definition, struct span key);
 /* Whether a case-folded word is a stop word. */
 bool index_definition_is_stop_word(const struct index_definition *definition, struct span word);
 /* Returns the field that queries know by this name, or NULL. */

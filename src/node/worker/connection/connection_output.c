@@ -185,7 +185,7 @@ static void give_away(struct connection *connection) {
 
 /* Tells the work budget of a write. A piece keeps all its memory until it has been sent. */
 static void update_budget(struct connection *connection, size_t sent_bytes) {
-    if (UNLIKELY(connection->work.unsent_bytes != 0)) {
+    if (UNLIKELY(connection->replies.unsent_bytes != 0)) {
         work_budget_note_write(connection, sent_bytes,
                                connection->output.pieces_bytes + reply_bytes(&connection->reply) +
                                    quorum_gate_bytes(connection));
@@ -195,7 +195,7 @@ static void update_budget(struct connection *connection, size_t sent_bytes) {
 static void output_finished(struct connection *connection) {
     connection_pieces_free(connection);
     reply_clear(&connection->reply);
-    if (UNLIKELY(connection->work.unsent_bytes != 0)) {
+    if (UNLIKELY(connection->replies.unsent_bytes != 0)) {
         buffer_free(&connection->reply.buffer); /* It would count toward maxmemory from now on. */
     }
     forget_sent(connection);

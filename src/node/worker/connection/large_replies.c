@@ -51,7 +51,7 @@ void large_replies_note(const struct connection *connection, const struct queued
     struct large_replies *state = &node->counters.large_replies;
     const bool is_exec = (command->command->command->rules & RULE_RUNS_QUEUE) != 0;
     const uint64_t kind =
-        kind_of(command, is_exec ? connection->work.exec_commands : command->args_count);
+        kind_of(command, is_exec ? connection->replies.exec_commands : command->args_count);
     atomic_store(&state->kinds[kind % NODE_LARGE_KINDS].hash, kind);
     atomic_store(&state->kinds[kind % NODE_LARGE_KINDS].bytes, bytes);
     if (!is_awaited(state) || is_comparable(state, bytes)) {

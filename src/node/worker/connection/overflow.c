@@ -91,7 +91,7 @@ bool overflow_may_exceed_allowance(const struct worker *worker) {
 
 bool overflow_applies_to(const struct connection *connection) {
     return (connection->flags & CONNECTION_NO_EVICT) == 0 && connection->face != FACE_TUNNEL &&
-           (connection->remote.transit_bound == 0 || connection->work.unsent_bytes != 0 ||
+           (connection->remote.transit_bound == 0 || connection->replies.unsent_bytes != 0 ||
             transit_covers_clients(connection->home->node));
 }
 

@@ -98,7 +98,7 @@ void work_budget_add_reply(struct connection *connection, size_t bytes) {
     if (bytes < WORK_BUDGET_FREE_BYTES || node->store_options->maxmemory == 0) {
         return;
     }
-    connection->work.unsent_bytes += bytes;
+    connection->replies.unsent_bytes += bytes;
     mutex_lock(&node->work_budget.mutex);
     atomic_fetch_add(&node->work_budget.unsent_bytes, bytes);
     unlock(node, false);
@@ -107,9 +107,9 @@ void work_budget_add_reply(struct connection *connection, size_t bytes) {
 void work_budget_note_write(struct connection *connection, size_t sent_bytes, size_t left_bytes) {
     struct node *node = connection->home->node;
     struct work_budget *budget = &node->work_budget;
-    const size_t unsent_bytes = connection->work.unsent_bytes;
+    const size_t unsent_bytes = connection->replies.unsent_bytes;
     const size_t freed_bytes = unsent_bytes - SMALLER(unsent_bytes, left_bytes);
-    connection->work.unsent_bytes -= freed_bytes;
+    connection->replies.unsent_bytes -= freed_bytes;
     mutex_lock(&budget->mutex);
     ASSERT(atomic_load(&budget->unsent_bytes) >= unsent_bytes);
     atomic_fetch_sub(&budget->unsent_bytes, freed_bytes);
@@ -126,7 +126,7 @@ void work_share_init(struct work_share *share, const struct connection *connecti
     *share = (struct work_share){
         .turn = turn,
         .ignores_readers =
-            !has_large_reply || connection->work.unsent_bytes >= OVERFLOW_CLIENT_BYTES_MIN,
+            !has_large_reply || connection->replies.unsent_bytes >= OVERFLOW_CLIENT_BYTES_MIN,
     };
     list_init(&share->link);
 }

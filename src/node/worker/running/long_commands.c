@@ -36,7 +36,7 @@ static struct long_command *keep(struct connection *connection, const struct lon
     command->node = connection->home->node;
     command->watched_us = clock_monotonic_us();
     work_share_init(&command->share, connection, WORK_TURN_RUN, command->kind->has_large_reply);
-    connection->requests->long_command = command;
+    long_commands_put(connection->requests, command);
     return command;
 }
 

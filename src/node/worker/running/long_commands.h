@@ -32,6 +32,11 @@ static inline struct long_command *long_commands_take(struct request_list *list)
     return command;
 }
 
+/* Reverses long_commands_take(). */
+static inline void long_commands_put(struct request_list *list, struct long_command *command) {
+    list->long_command = command;
+}
+
 /* ---- for a connection whose next request has begun ---- */
 
 /* Gives up the turn of the work budget, before a wait that may last as long as an outage. */

@@ -169,7 +169,7 @@ static enum remote_outcome route_remotely(struct worker *worker, struct connecti
     struct long_command *command = long_commands_take(connection->requests);
     const enum remote_outcome outcome = worker->node->remote->route(worker, connection, request);
     if (outcome == REMOTE_RUNS_HERE) {
-        connection->requests->long_command = command;
+        long_commands_put(connection->requests, command);
     } else if (UNLIKELY(command != NULL)) {
         long_commands_drop(command);
     }

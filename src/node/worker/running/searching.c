@@ -122,7 +122,8 @@ static void begin_run(struct searching *searching, const struct long_call *run) 
     *searching = (struct searching){
         .host = search_host_unlimited(), .worker = run->worker, .connection = run->connection};
     searching->host.clock_us = clock_monotonic_us;
-    searching->host.has_old_nodes = atomic_load(&run->worker->node->features.agreed) < FEATURES_NUMBERS;
+    searching->host.has_old_nodes =
+        atomic_load(&run->worker->node->features.agreed) < FEATURES_SEARCH;
     if ((run->connection->flags & CONNECTION_RESTRICTED) != 0) {
         searching->attempt = permission_attempt(run->connection, run->request);
         searching->host.may_read_key = may_read_key;

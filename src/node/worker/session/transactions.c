@@ -228,7 +228,7 @@ static void exec_command(struct session *session) {
     } else if (transaction_has_lost(session->worker, connection)) {
         reply_null_array(session->reply);
     } else {
-        connection->work.exec_commands = transaction->commands_count;
+        connection->replies.exec_commands = transaction->commands_count;
         const size_t bytes_before = reply_own_bytes(session->reply);
         run_checked(session, transaction);
         if (UNLIKELY(reply_own_bytes(session->reply) >= bytes_before + WORK_BUDGET_FREE_BYTES) &&

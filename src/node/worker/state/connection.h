@@ -222,7 +222,7 @@ struct connection {
     struct tracker *tracker; /* NULL until it takes part in tracking; see trackers.h */
     struct client_standby standby;
     struct client_pacing pacing;
-    struct client_work work;
+    struct client_replies replies;
 
     /* What stays at home. */
     alignas(CACHE_LINE_BYTES) struct list link; /* among its home's connections */

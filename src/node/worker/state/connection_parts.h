@@ -35,7 +35,7 @@ struct client_pacing {
 };
 
 /* The connection's large replies. Owner: work_budget, transactions. */
-struct client_work {
+struct client_replies {
     size_t unsent_bytes;    /* of the output, in work_budget.unsent_bytes */
     uint32_t exec_commands; /* of the last transaction: large_replies.h */
 };

@@ -95,7 +95,7 @@ void connection_free(struct connection *connection) {
     reply_free(&connection->reply);
     reply_free(&connection->deferred);
     transit_forget(connection);
-    if (connection->work.unsent_bytes != 0) {
+    if (connection->replies.unsent_bytes != 0) {
         work_budget_note_write(connection, 0, 0);
     }
     memory_free(connection->origin.peer);

@@ -862,6 +862,15 @@ static const char *any_letters(char *text, unsigned length) {
     return text;
 }
 
+static bool covers(const struct index_definition *definition, struct span key) {
+    for (uint32_t i = 0; i < definition->prefixes_count; i++) {
+        if (span_starts_with(key, definition->prefixes[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 START_TEST(the_prefix_map_finds_each_covering_index_once) {
     enum { COUNT = 12 };
     random_seed(&dice, 1);
@@ -885,7 +894,7 @@ START_TEST(the_prefix_map_finds_each_covering_index_once) {
                  at = at->next) {
                 found += at->index == indexes[i % COUNT];
             }
-            ck_assert(found == index_definition_covers(indexes[i % COUNT]->definition, key));
+            ck_assert(found == covers(indexes[i % COUNT]->definition, key));
         }
         prefix_map_clear(&map);
         for (unsigned i = 0; i < COUNT; i++) {

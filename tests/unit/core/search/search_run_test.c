@@ -187,6 +187,9 @@ static struct buffer merged_reply(struct search_merge *merge, int protocol) {
 
 static struct buffer run_on_shards(struct call_harness *shards, struct way *way, const char *text) {
     struct search_merge *merge = merge_new(shards, text);
+    if (way->protocol == 3) { /* The other runs use the questions of 0.5.0. */
+        search_merge_allow_pages(merge);
+    }
     enum search_round round = SEARCH_ROUND_NEXT;
     while (round == SEARCH_ROUND_NEXT) {
         for (int i = 0; i < SHARDS; i++) {

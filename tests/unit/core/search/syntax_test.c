@@ -79,8 +79,7 @@ START_TEST(definition_keeps_the_options_of_the_index_and_its_fields) {
         "$.g[*] AS g TAG SEPARATOR | SORTABLE CASESENSITIVE $.k AS k TAG $.v AS v VECTOR HNSW 10 "
         "TYPE FLOAT32 DIM 3 DISTANCE_METRIC COSINE M 8 INITIAL_CAP 100");
     ck_assert(definition->is_on_json && definition->score == 0.5);
-    ck_assert(index_definition_covers(definition, span_of_string("b:1")));
-    ck_assert(!index_definition_covers(definition, span_of_string("b")));
+    ck_assert(span_is(definition->prefixes[definition->prefixes_count - 1], "b:"));
     ck_assert_ptr_null(field_named(definition, "$.k"));
     const struct index_field *text = field_named(definition, "t");
     ck_assert(text == definition->fields && text->type == INDEX_TEXT && text->path != NULL);
@@ -111,7 +110,7 @@ END_TEST
 START_TEST(definition_tells_field_names_from_options) {
     struct index_definition *definition =
         define("SCHEMA a TEXT weight NUMERIC SORTABLE text TAG separator AS s TEXT");
-    ck_assert(!definition->is_on_json && index_definition_covers(definition, span_of_string("")));
+    ck_assert(!definition->is_on_json && definition->prefixes[0].length == 0);
     ck_assert_uint_eq(definition->fields_count, 4);
     ck_assert(field_named(definition, "weight")->is_sortable);
     ck_assert_int_eq(field_named(definition, "text")->separator, ',');
