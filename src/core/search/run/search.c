@@ -127,7 +127,7 @@ static void charge_copy(struct search *search, size_t bytes) {
 static bool check_memory(struct search *search) {
     const size_t bytes = result_bytes(search);
     search->has_grown = false;
-    if (bytes >= search->host->state_bytes_max) {
+    if (search->host->state_bytes_max != 0 && bytes >= search->host->state_bytes_max) {
         search->host->work_left = SMALLER(search->host->work_left, 0);
     }
     const bool is_too_large = search->reader.status == ROW_TOO_LARGE || search->output.lacks_memory;

@@ -30,7 +30,7 @@ struct search_host {
     /* The work that this run may do, in the units of core/search/index/search_index.h. The command
      * subtracts its work. It is positive when the run begins. */
     int64_t work_left;
-    size_t state_bytes_max; /* the run also ends once the state has this size */
+    size_t state_bytes_max; /* the run also ends once the state has this size; 0: no limit */
     bool may_pause;
     int64_t (*clock_us)(void); /* for the TIMEOUT of a run that may not pause; or NULL */
     bool has_old_nodes;        /* the cluster has not agreed on FEATURES_SEARCH */
@@ -59,7 +59,7 @@ struct search_host {
 
 /* Returns a host for a command that runs at once, and may use all keys. */
 static inline struct search_host search_host_unlimited(void) {
-    return (struct search_host){.work_left = SEARCH_WORK_UNLIMITED, .state_bytes_max = SIZE_MAX};
+    return (struct search_host){.work_left = SEARCH_WORK_UNLIMITED};
 }
 
 static inline bool search_has_timed_out(uint64_t timeout_ms, int64_t duration_us) {
