@@ -133,7 +133,7 @@ static void run_pipeline(struct pipeline *pipeline) {
         }
         pipeline_add(pipeline, span_of(&"abcd"[row], 1), values);
     }
-    for (int64_t work_left = 1; !pipeline_finish(pipeline, 2, &work_left);) {
+    for (int64_t work_left = 1; !pipeline_finish(pipeline, 2, true, &work_left);) {
         work_left = 1;
     }
     struct reply reply;

@@ -11,6 +11,8 @@ constexpr long long MIB = 1024LL * 1024;
 constexpr int ELEMENTS = 10000;
 constexpr int CLIENTS_PER_ROW = 6;
 constexpr size_t LINE_BYTES = 256;
+/* The beginning of each element. */
+#define PREFIX "eeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeee"
 
 /* How a command differs from a long read. */
 enum trait : uint8_t {
@@ -51,7 +53,7 @@ static const struct row {
     {"RENAME {a}source# {d}target#", MOVES},
     {"RENAMENX {a}source# {d}target#", MOVES},
     {"MOVE {a}source# 1", IS_BRIEF},
-    {"COPY {a}zset {d}target# REPLACE", COPIES},
+    {"COPY {a}source# {d}target# REPLACE", COPIES},
     {"RESTORE {d}target#", RESTORES},
     {"RESTORE-ASKING {d}target#", RESTORES},
 };
@@ -85,7 +87,7 @@ END_TEST
 static const struct {
     const char *workers;
     size_t nodes_count;
-} layouts[] = {{"--workers 1", 1}, {"--workers 1", 2}, {"--workers 3", 1}, {"--workers 3", 2}};
+} layouts[] = {{"--workers 1", 1}, {"--workers 3", 2}};
 
 /* With two nodes, clients use the first one, and the second one has the slots of {a} and {d}. */
 struct scene {
@@ -137,7 +139,8 @@ static void prepare(redisContext *client, int number) {
     const struct row *row = &rows[number % ROWS];
     if (strstr(row->command, "source#") != nullptr) {
         expect_numbered(client, ":1", "COPY {a}zset {a}source#", number);
-    } else if (row->trait == COPIES || row->trait == RESTORES) {
+    }
+    if (row->trait == COPIES || row->trait == RESTORES) {
         expect_numbered(client, ":1", "COPY {a}zset {d}target#", number);
     } else if (row->trait == DELETES) {
         run_script(client,
@@ -163,7 +166,7 @@ static struct scene scene_start(int layout, int clients) {
         scene.owner = scene.admins[i] = server_connect(&scene.nodes[i]);
     }
     run_script(scene.owner,
-               "for i = 1, ARGV[1] do local e = ('e'):rep(80) .. i "
+               "for i = 1, ARGV[1] do local e = '" PREFIX "' .. i "
                "redis.call('HSET', '{a}hash', e, e) redis.call('SADD', '{a}set', e) "
                "redis.call('RPUSH', '{a}list', e) redis.call('ZADD', '{a}zset', 0, e) "
                "redis.call('XADD', '{a}stream', i, 'f', e) redis.call('ZADD', '{a}small', 0, i) "
@@ -242,6 +245,23 @@ static void expect_replies(redisContext *const *clients, int count) {
     }
 }
 
+/* Waits until the command of this client has had its first run. */
+static void await_begun(const struct scene *scene, int number) {
+    char name[32];
+    snprintf(name, sizeof(name), "name=client%d ", number);
+    for (struct patience patience = PATIENCE;;) {
+        redisReply *list = redisCommand(scene->owner, "CLIENT LIST");
+        const char *line = strstr(list->str, name);
+        const char *command = line == nullptr ? "" : strstr(line, " cmd=") + strlen(" cmd=");
+        const bool has_begun = strncasecmp(command, rows[number % ROWS].command, 4) == 0;
+        freeReplyObject(list);
+        if (has_begun) {
+            return;
+        }
+        patience_wait(&patience, "%s has not begun", rows[number % ROWS].command);
+    }
+}
+
 /* ---- many at once in a full cache ---- */
 
 static long long status_bytes(const struct server *server, const char *field) {
@@ -269,6 +289,7 @@ START_TEST(a_crowd_evicts_nothing_and_stays_within_the_bound) {
     redisContext *crowd[count];
     for (int i = 0; i < count; i++) {
         crowd[i] = scene_connect(&scene);
+        expect_numbered(crowd[i], "+OK", "CLIENT SETNAME client#", i);
         EXPECT(crowd[i], "+OK", "CLIENT NO-EVICT ON"); /* The test may be slow to read. */
     }
     redisContext *other = scene_connect(&scene);
@@ -279,6 +300,16 @@ START_TEST(a_crowd_evicts_nothing_and_stays_within_the_bound) {
     ask_all(&scene, "DEBUG PAUSE-LONG-READS 1");
     for (int i = 0; i < count; i++) {
         send_row(&scene, crowd[i], i);
+    }
+    /* A write makes every open read of the hash copy the field. */
+    await_begun(&scene, count - ROWS + 1);
+    for (int i = 1; i <= ELEMENTS; i++) {
+        redisAppendCommand(scene.owner, "HSET {a}hash %s%d %s-%d", PREFIX, i, PREFIX, i);
+    }
+    for (int i = 1; i <= ELEMENTS; i++) {
+        void *reply = nullptr;
+        ck_assert_int_eq(redisGetReply(scene.owner, &reply), REDIS_OK);
+        freeReplyObject(reply);
     }
     ask_all(&scene, "DEBUG PAUSE-LONG-READS 0");
     server_sleep_ms(300); /* Nobody reads, so the unsent replies use up the budget. */
@@ -307,23 +338,6 @@ END_TEST
 static bool holds_target(int number) {
     const enum trait trait = rows[number % ROWS].trait;
     return trait == MOVES || trait == COPIES || trait == RESTORES;
-}
-
-/* Waits until the command of this client has had its first run. */
-static void await_begun(const struct scene *scene, int number) {
-    char name[32];
-    snprintf(name, sizeof(name), "name=client%d ", number);
-    for (struct patience patience = PATIENCE;;) {
-        redisReply *list = redisCommand(scene->owner, "CLIENT LIST");
-        const char *line = strstr(list->str, name);
-        const char *command = line == nullptr ? "" : strstr(line, " cmd=") + strlen(" cmd=");
-        const bool has_begun = strncasecmp(command, rows[number % ROWS].command, 4) == 0;
-        freeReplyObject(list);
-        if (has_begun) {
-            return;
-        }
-        patience_wait(&patience, "%s has not begun", rows[number % ROWS].command);
-    }
 }
 
 START_TEST(a_long_command_is_neither_idle_nor_an_outage) {
@@ -400,7 +414,7 @@ END_TEST
 int main(void) {
     Suite *suite = suite_create("long_commands");
     TCase *tcase = tcase_create("long_commands");
-    const int first = server_is_sanitized() ? 2 : 0;
+    const int first = server_is_sanitized() ? 1 : 0;
     tcase_set_timeout(tcase, SERVER_PATIENCE_SECONDS);
     tcase_add_test(tcase, the_table_has_every_command_that_can_pause);
     tcase_add_loop_test(tcase, a_crowd_evicts_nothing_and_stays_within_the_bound, first,

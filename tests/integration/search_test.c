@@ -183,6 +183,9 @@ START_TEST(long_search_is_one_command_and_runs_at_once_in_a_transaction) {
 
     EXPECT(client, ":12001", "EVAL return(#redis.call('FT.SEARCH','i','*','LIMIT',0,9999)) 0");
     EXPECT(client, ":6001", "EVAL return(#redis.call('FT.AGGREGATE','i','*','LOAD',1,'x')) 0");
+    /* With TIMEOUT, even a script's search works in slices. */
+    EXPECT(client, ":6001",
+           "EVAL return(#redis.call(unpack(ARGV))) 0 FT.AGGREGATE i * LOAD * TIMEOUT 9999999");
     EXPECT(client, "+OK", "MULTI");
     EXPECT(client, "+QUEUED", SORTED_SEARCH);
     EXPECT(client, "+QUEUED", "DEL d:999");

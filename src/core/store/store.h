@@ -136,7 +136,6 @@ struct store {
     struct list graveyard;
     struct cut *open_cut; /* that is inside a slot of this store, or NULL: see cut.h */
     uint32_t reads_count;
-    bool reads_are_paused;         /* by DEBUG PAUSE-LONG-READS */
     struct list reads;             /* in the order of their next steps: open_reads.h */
     struct background *background; /* frees large blocks; NULL: the worker itself does */
     uint64_t buried_elements;      /* freed by burials so far */

@@ -1,18 +1,40 @@
 #include "node/forwarding/collecting.h"
 
+#include "base/compare.h"
 #include "base/memory.h"
 #include "node/forwarding/fanout.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/work_budget.h"
+#include "node/worker/request/client_transaction.h"
+#include "node/worker/running/searching.h"
 
-/* Whether the next request is a long read or a search, and is sent on its own or as a fanout. */
+constexpr size_t ESTIMATE_FACTOR = 8;
+
+/* Whether the next request is a long read, a search, or EXEC with one of them, and is sent on its
+ * own or as a fanout. The connection of a resolver has no requests. */
 static bool is_long(const struct connection *connection) {
-    if (connection->remote.operation != nullptr && fanout_of(connection) == nullptr) {
+    constexpr unsigned rules = RULE_READS_LONG | RULE_SEARCHES;
+    const struct request_list *list = connection->requests;
+    if (list == nullptr || list->next == list->count ||
+        list->items[list->next].command == nullptr ||
+        (connection->remote.operation != nullptr && fanout_of(connection) == nullptr)) {
         return false;
     }
     const struct command *command = connection_next_request(connection)->command->command;
-    return (command->rules & (RULE_READS_LONG | RULE_SEARCHES)) != 0;
+    return transaction_is_exec(connection, command) ? transaction_has_rule(connection, rules)
+                                                    : (command->rules & rules) != 0;
+}
+
+/* Gives the next request a share, unless it has one. */
+static struct work_share *share_of(struct connection *connection) {
+    struct attempt *attempt = &connection->forwarder->attempt;
+    if (attempt->share == nullptr) {
+        attempt->share = memory_alloc(sizeof(*attempt->share));
+        work_share_init(attempt->share, connection, WORK_TURN_COLLECT);
+        connection->is_diverted = true; /* The reply ends the attempt. */
+    }
+    return attempt->share;
 }
 
 /* Whether the request can be sent again as if it had never left. A blocking read may have been
@@ -34,7 +56,7 @@ static bool may_discard(const struct connection *connection) {
 }
 
 /* Ends the request's flights and its fanout, and lets the worker route it again. */
-static void discard(struct connection *connection) {
+static void discard(struct connection *connection, size_t bytes) {
     struct forwarder *forwarder = connection->forwarder;
     if (connection->remote.operation != nullptr) {
         connection->remote.operation->kind->release(connection);
@@ -47,35 +69,43 @@ static void discard(struct connection *connection) {
         }
     }
     ordering_meter_stop(&forwarder->ordering, false);
-    forwarder->attempt.is_discarded = true;
+    /* The whole reply may be much larger. A further discard raises the estimate again, until only
+     * the turn admits it. */
+    forwarder->attempt.discarded_bytes = SMALLER(ESTIMATE_FACTOR * bytes, WORK_BUDGET_BYTES);
     work_budget_resize(connection->home->node, forwarder->attempt.share, 0);
     forwarder_go_on(connection);
 }
 
+/* Returns the memory of the parsed query, which the merge of a search keeps. */
+static size_t query_bytes(const struct connection *connection) {
+    const struct queued_command command =
+        request_command(connection, connection_next_request(connection));
+    return searching_query_bytes(&command);
+}
+
 void collecting_review(struct connection *connection) {
     struct node *node = connection->home->node;
-    struct attempt *attempt = &connection->forwarder->attempt;
-    const size_t bytes = connection->remote.arriving_bytes + connection->remote.operation_bytes;
-    if (bytes < WORK_BUDGET_FREE_BYTES || !is_long(connection)) {
+    const size_t reply_bytes =
+        connection->remote.arriving_bytes + connection->remote.operation_bytes;
+    if (reply_bytes < WORK_BUDGET_FREE_BYTES || !is_long(connection)) {
         return;
     }
-    if (attempt->share == nullptr) {
-        attempt->share = memory_alloc(sizeof(*attempt->share));
-        work_share_init(attempt->share, connection, WORK_TURN_COLLECT, true);
-        connection->is_diverted = true; /* The reply ends the attempt. */
-    }
+    const size_t bytes = reply_bytes + query_bytes(connection);
+    struct work_share *share = share_of(connection);
+    share->has_large_reply = true;
     /* The tunnels of a client that is behind are paused, so its request must not have the turn. */
     if (!may_discard(connection) || list_is_linked(&connection->forwarder->backpressure.link)) {
-        work_budget_resize(node, attempt->share, bytes);
-        work_budget_yield(node, attempt->share);
-    } else if (!work_budget_admit(node, attempt->share, bytes)) {
-        discard(connection);
+        work_budget_resize(node, share, bytes);
+        work_budget_yield(node, share);
+    } else if (!work_budget_admit(node, share, bytes)) {
+        discard(connection, bytes);
     }
 }
 
 bool collecting_hold(struct connection *connection) {
-    const struct attempt *attempt = &connection->forwarder->attempt;
-    if (work_budget_admit_again(connection->home->node, attempt->share)) {
+    const size_t discarded_bytes = connection->forwarder->attempt.discarded_bytes;
+    const size_t bytes = discarded_bytes != 0 ? discarded_bytes : query_bytes(connection);
+    if (bytes == 0 || work_budget_reserve(connection->home->node, share_of(connection), bytes)) {
         return false;
     }
     parking_park(connection->home, connection, HOLD_WORK_BUDGET);

@@ -2,8 +2,8 @@
  * budget (node/worker/connection/work_budget.h).
  *
  * The size of such a reply is unknown until it arrives. If it does not fit, the entry node discards
- * it, and sends the request again once it has the turn. Pausing the tunnel instead would fill the
- * shard's budget with unsent replies, and two entry nodes could then wait for each other.
+ * it, and sends the request again once it has reserved memory. Pausing the tunnel instead would
+ * fill the shard's budget with unsent replies, and two entry nodes could then wait for each other.
  *
  * A request is discarded only if nothing is lost with its tunnels: no write, no
  * watched key, and no tracked key. Other requests exceed the budget.
@@ -18,8 +18,8 @@
 /* Accounts for a reply that has arrived in part. If that discards the request, the inlets that have
  * a flight are freed. */
 void collecting_review(struct connection *connection);
-/* Makes a departing connection, whose request has been discarded, wait for the turn. Returns
- * whether it waits. */
+/* Reserves memory for a departing request that has been discarded, or has a long query. Returns
+ * whether the connection has to wait for it. */
 [[nodiscard]] bool collecting_hold(struct connection *connection);
 /* Gives up the turn, before a wait that may last as long as an outage. */
 void collecting_yield(struct connection *connection);

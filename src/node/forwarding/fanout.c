@@ -100,6 +100,7 @@ static void free_questions(struct fanout *fanout) {
 void fanout_clear(struct fanout *fanout) {
     ASSERT(fanout->under_way_count == 0);
     free_questions(fanout);
+    fanout->connection->remote.operation_bytes = 0;
     fanout->map = map_borrow(forwarding_for(fanout)->map);
 }
 

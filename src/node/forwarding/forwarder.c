@@ -675,7 +675,7 @@ void forwarder_delegate(struct connection *connection, uint16_t node) {
 /* Whether the next request is a pipelined read that has not been ruled out for a read stretch. */
 static bool may_begin_stretch(const struct connection *connection) {
     return connection->requests->next + 1 < connection->requests->count &&
-           !connection->forwarder->attempt.is_discarded &&
+           connection->forwarder->attempt.discarded_bytes == 0 &&
            (next_request(connection)->command->command->flags & COMMAND_READONLY) != 0 &&
            connection->commands >= connection->forwarder->pace.resumes_at;
 }
@@ -707,8 +707,10 @@ void forwarder_depart(struct connection *connection) {
         operation->kind->advance(connection);
         return;
     }
+    const bool is_search = (next_request(connection)->command->command->rules & RULE_SEARCHES) != 0;
     if (backpressure_hold(connection) ||
-        (UNLIKELY(connection->forwarder->attempt.is_discarded) && collecting_hold(connection))) {
+        (UNLIKELY(is_search || connection->forwarder->attempt.discarded_bytes != 0) &&
+         collecting_hold(connection))) {
         return;
     }
     /* The main port forwards only FT commands, and does not show when a client's settings

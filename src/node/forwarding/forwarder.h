@@ -36,7 +36,7 @@ struct attempt {
     struct attempt_place place;
     struct outage outage;
     struct work_share *share;    /* of a long reply, or NULL: collecting.h */
-    bool is_discarded;           /* that reply did not fit */
+    size_t discarded_bytes;      /* the estimated size of that reply if it did not fit, or 0 */
     enum flight_refusal refusal; /* of the last try that did not lack a script */
     bool needs_scripts;          /* a node has lacked a script, so each try brings the texts */
     bool needs_pins;             /* a read over shards has seen a key change */

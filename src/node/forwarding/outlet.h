@@ -44,6 +44,7 @@ struct outlet {
     char *missing_user;              /* that the front has named, or NULL */
     struct buffer messages;          /* for the entry node: returned_messages.h */
     struct remote_wait resumed;      /* valid while remote_client.resumed points to it */
+    uint64_t layout_version;         /* of the last map that had the expected search layout, or 0 */
     struct search_claim claim;       /* turn_words.h */
 };
 

@@ -26,15 +26,21 @@ static void answer(const struct word *word, bool is_true) {
 bool turn_words_take_layout(const struct word *word) {
     struct outlet *outlet = word->connection->outlet;
     turn_keeper_watch(keeper_of(word->connection), &outlet->claim);
+    outlet->layout_version = 0;
     return number_parse(word->args[0], &outlet->expected_digest);
 }
 
 bool turn_words_allow(const struct connection *connection) {
     const struct cluster *cluster = cluster_of(connection);
-    const struct outlet *outlet = connection->outlet;
-    const uint16_t shard = cluster->map->nodes[cluster->myself].shard;
-    return outlet->expected_digest == search_layout_digest(cluster->map, shard) &&
-           turn_keeper_is_valid(cluster->turn_keeper, &outlet->claim);
+    struct outlet *outlet = connection->outlet;
+    const struct map *map = cluster->map;
+    /* The digest visits every slot, and each step of a search asks. */
+    if (outlet->layout_version != cluster->map_version &&
+        outlet->expected_digest != search_layout_digest(map, map->nodes[cluster->myself].shard)) {
+        return false;
+    }
+    outlet->layout_version = cluster->map_version;
+    return turn_keeper_is_valid(cluster->turn_keeper, &outlet->claim);
 }
 
 bool turn_words_take_validate(const struct word *word) {

@@ -57,6 +57,7 @@ static const struct read_part_kind kind = {.write = write_part, .end = end_part}
 
 void list_range_reply(struct call *call, const struct entry *entry, struct rank_range range) {
     const struct reply_mark first = reply_mark_here(call->reply);
+    const uint64_t total = range.count;
     write_elements(call->reply, entry, &range, read_budget_of(call, entry), false);
     if (range.count == 0 || call->reply->is_cut) {
         return;
@@ -65,4 +66,5 @@ void list_range_reply(struct call *call, const struct entry *entry, struct rank_
     read->list = read_part_hold(&read->part, entry);
     read->range = range;
     read_part_begin(&read->part, call, first);
+    read_part_predict(&read->part, total - range.count, total);
 }

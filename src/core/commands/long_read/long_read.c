@@ -10,7 +10,8 @@ struct long_read {
     struct read_part *first;
     struct read_part *last;
     struct buffer frame; /* the command's reply without the output of the parts */
-    size_t frame_at;     /* where it began in the text of the command's reply */
+    size_t expected_bytes;
+    size_t frame_at; /* where it began in the text of the command's reply */
 
     atomic_uint references; /* the caller's, and one for each open part */
     atomic_uint open_parts;
@@ -41,10 +42,6 @@ static void unreference(struct long_read *read) {
 
 /* ---- parts ---- */
 
-void read_part_seal(struct read_part *part) {
-    reply_seal(&part->output, 0, part->read->limits->step.bytes);
-}
-
 /* Publishes the growth of the part's output, and applies the client's limits to all parts. */
 static void account(struct read_part *part) {
     const struct reply *output = &part->output;
@@ -57,6 +54,22 @@ static void account(struct read_part *part) {
     }
 }
 
+/* Tells the waker of the read's memory, and returns whether the read may take another step. */
+static bool ask_waker(struct long_read *read) {
+    const bool is_admitted =
+        read->waker.admit == NULL || read->waker.admit(read->waker.context, long_read_bytes(read));
+    atomic_store(&read->is_admitted, is_admitted);
+    return is_admitted;
+}
+
+void read_part_seal(struct read_part *part) {
+    if (part->output.buffer.length >= part->read->limits->step.bytes) {
+        reply_seal(&part->output, 0, part->read->limits->step.bytes);
+        account(part);
+        ask_waker(part->read);
+    }
+}
+
 /* Writes the part's next elements. Returns true if they were the last ones. */
 static bool write_step(struct read_part *part, size_t elements) {
     const struct read_limits *limits = part->read->limits;
@@ -66,18 +79,10 @@ static bool write_step(struct read_part *part, size_t elements) {
     };
     const int64_t began_us = limits->clock_us();
     const bool is_done = part->kind->write(part, budget);
-    read_part_seal(part);
+    reply_seal(&part->output, 0, limits->step.bytes);
     account(part);
     long_read_add_time(part->read, limits->clock_us() - began_us);
     return is_done;
-}
-
-/* Tells the waker of the read's memory, and returns whether the read may take another step. */
-static bool ask_waker(struct long_read *read) {
-    const bool is_admitted =
-        read->waker.admit == NULL || read->waker.admit(read->waker.context, long_read_bytes(read));
-    atomic_store(&read->is_admitted, is_admitted);
-    return is_admitted;
 }
 
 /* A part that is only going to end needs no memory. */
@@ -149,6 +154,13 @@ void read_part_begin(struct read_part *part, struct call *call, struct reply_mar
     open_read_add(&part->open);
 }
 
+void read_part_predict(const struct read_part *part, uint64_t written, uint64_t total) {
+    if (written != 0) {
+        part->read->expected_bytes +=
+            (size_t)((double)part->counted_bytes * (double)total / (double)written);
+    }
+}
+
 void read_parts_shift(const struct call *call, size_t bytes) {
     const struct long_read *read = call->environment->long_read;
     for (struct read_part *part = read == NULL ? NULL : read->first; part != NULL;
@@ -211,6 +223,10 @@ bool long_read_is_done(const struct long_read *read) {
 
 size_t long_read_bytes(const struct long_read *read) {
     return atomic_load(&read->bytes);
+}
+
+size_t long_read_expected_bytes(const struct long_read *read) {
+    return read->expected_bytes;
 }
 
 int64_t long_read_add_time(struct long_read *read, int64_t duration_us) {

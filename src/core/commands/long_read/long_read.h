@@ -42,6 +42,8 @@ void long_read_detach(struct long_read *read, struct reply *reply, struct reply_
 bool long_read_is_done(const struct long_read *read);
 /* Returns the memory of the reply so far. */
 size_t long_read_bytes(const struct long_read *read);
+/* Returns an estimate of that memory for the whole reply, or 0 if there is none. */
+size_t long_read_expected_bytes(const struct long_read *read);
 /* Adds to the time that the read has run, which includes its steps. Returns the sum. */
 int64_t long_read_add_time(struct long_read *read, int64_t duration_us);
 /* Appends the command's whole reply, mostly by reference. A read that has exceeded the limits of

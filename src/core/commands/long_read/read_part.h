@@ -83,9 +83,12 @@ void *read_part_new(const struct call *call, const struct read_part_kind *kind, 
 /* Adds the part to the call's long read, which then owns it. The elements that the command has
  * written since `first` become the beginning of the part's output. */
 void read_part_begin(struct read_part *part, struct call *call, struct reply_mark first);
+/* Estimates the output of a part that has just begun, from the fraction that it has written. */
+void read_part_predict(const struct read_part *part, uint64_t written, uint64_t total);
 /* The command has inserted this much text before all of its parts, if it has any. */
 void read_parts_shift(const struct call *call, size_t bytes);
-/* Keeps the output's buffer small. A hook calls this after it has written elements. */
+/* Keeps the output's buffer small, and reports its growth. A hook calls this after it has written
+ * elements. */
 void read_part_seal(struct read_part *part);
 
 /* Returns an entry that shares the elements outside the collection's table, as they are now, or

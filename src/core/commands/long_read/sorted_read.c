@@ -107,6 +107,7 @@ void sorted_range_reply(struct call *call, const struct entry *entry, struct ran
     struct reply *reply = call->reply;
     const struct reply_mark first = reply_mark_here(reply);
     struct read_budget budget = read_budget_of(call, entry);
+    const uint64_t total = range.count;
     struct sorted_reader reader;
     struct sorted_member member;
     sorted_reader_open(&reader, entry, range.next, range.goes_back);
@@ -118,6 +119,8 @@ void sorted_range_reply(struct call *call, const struct entry *entry, struct ran
     }
     if (range.count != 0 && !reply->is_cut) {
         range.next = reader.rank;
-        read_part_begin(part_new(call, entry, range), call, first);
+        struct read_part *part = part_new(call, entry, range);
+        read_part_begin(part, call, first);
+        read_part_predict(part, total - range.count, total);
     }
 }

@@ -104,6 +104,8 @@ void table_reply(struct call *call, const struct entry *entry, element_visit *vi
                        : expiring_fields_walk(table, position, call_past_ms(call), visit, reply);
     } while (position != 0 && read_budget_remains(&budget, reply));
     if (position != 0 && !reply->is_cut) {
-        read_part_begin(part_new(call, entry, visit, position), call, first);
+        struct read_part *part = part_new(call, entry, visit, position);
+        read_part_begin(part, call, first);
+        read_part_predict(part, position < table->bucket_count ? position : 0, table->bucket_count);
     }
 }

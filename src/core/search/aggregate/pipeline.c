@@ -342,18 +342,22 @@ static bool advance_stage(struct pipeline *pipeline, int64_t *work_left) {
     return row != NULL;
 }
 
-bool pipeline_finish(struct pipeline *pipeline, int protocol, int64_t *work_left) {
+bool pipeline_finish(struct pipeline *pipeline, int protocol, bool may_seal, int64_t *work_left) {
     pipeline->results.protocol = protocol;
     while (*work_left > 0 && pipeline->current < pipeline->plan.stages_count) {
         if (!advance_stage(pipeline, work_left)) {
             release_rows(&pipeline->stages[pipeline->current++]);
         }
     }
-    if (pipeline->current == pipeline->plan.stages_count) {
-        return true; /* A script gets here in one call, and cannot parse a sealed reply. */
+    const bool is_done = pipeline->current == pipeline->plan.stages_count;
+    if (may_seal && !is_done) {
+        reply_seal(&pipeline->results, 0, SEALED_BYTES_MIN);
     }
-    reply_seal(&pipeline->results, 0, SEALED_BYTES_MIN);
-    return false;
+    return is_done;
+}
+
+size_t pipeline_reply_bytes(const struct pipeline *pipeline) {
+    return reply_bytes(&pipeline->results);
 }
 
 /* The blocks of `results` are copies, so the limits on client memory must count them. */

@@ -78,8 +78,11 @@ void pipeline_begin_page(struct pipeline *pipeline, uint64_t others_count);
 bool pipeline_write_part(struct pipeline *pipeline, struct buffer *part, int64_t *work_left);
 /* Returns false if the part is invalid. */
 bool pipeline_add_part(struct pipeline *pipeline, struct span part);
-/* Runs the remaining steps, and prepares the reply for this version of RESP. */
-bool pipeline_finish(struct pipeline *pipeline, int protocol, int64_t *work_left);
+/* Runs the remaining steps, and prepares the reply for this version of RESP. With `may_seal`,
+ * nobody parses the reply, as a script would. */
+bool pipeline_finish(struct pipeline *pipeline, int protocol, bool may_seal, int64_t *work_left);
+/* Returns the size of the reply so far. */
+size_t pipeline_reply_bytes(const struct pipeline *pipeline);
 void pipeline_reply(const struct pipeline *pipeline, struct reply *reply);
 /* Writes the reply of FT.AGGREGATE or FT.SEARCH around `count` elements that are written
  * already. */

@@ -34,7 +34,8 @@ const struct command search_read_commands[] = {
         .run = ft_aggregate,
         .complexity = "O(N log N) where N is the number of documents that pass the filter",
         .summary = "Groups, filters and sorts the documents that match a query.",
-        .syntax = "index(string) query(string) [VERBATIM] [PARAMS count(integer) parameter "
+        .syntax = "index(string) query(string) [VERBATIM] [TIMEOUT milliseconds(integer)] [PARAMS "
+                  "count(integer) parameter "
                   "[parameter ...]] [DIALECT dialect(integer)] [step [step ...]]",
     },
     {
@@ -44,11 +45,12 @@ const struct command search_read_commands[] = {
         .complexity = "O(N log K) where N is the number of documents that pass the filter, and K "
                       "is the offset plus the number of results",
         .summary = "Returns the documents that match a query.",
-        .syntax = "index(string) query(string) [NOCONTENT] [VERBATIM] [WITHSCORES] "
-                  "[SCORER scorer(string)] [RETURN count(integer) [field [field ...]]] "
-                  "[SORTBY field(string) [order=ASC|DESC]] [LIMIT offset(integer) count(integer)] "
-                  "[PARAMS count(integer) parameter [parameter ...]] "
-                  "[DIALECT dialect(integer)]",
+        .syntax =
+            "index(string) query(string) [NOCONTENT] [VERBATIM] [WITHSCORES] "
+            "[SCORER scorer(string)] [RETURN count(integer) [field [field ...]]] "
+            "[SORTBY field(string) [order=ASC|DESC]] [LIMIT offset(integer) count(integer)] "
+            "[TIMEOUT milliseconds(integer)] [PARAMS count(integer) parameter [parameter ...]] "
+            "[DIALECT dialect(integer)]",
     },
     {.name = NULL},
 };

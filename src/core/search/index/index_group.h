@@ -3,8 +3,7 @@
  *
  *   SCAN      VISITS                                 FOR
  *   rescan    the slots that have been replaced      all indexes
- *   filling   all slots, in a circle                 each new index, for one round from its
- *   creation
+ *   filling   all slots, in a circle                 each new index, for one round
  *
  * A scan only marks rows. Each index then reads its own documents (index_upkeep.h), so a search
  * does not wait for the documents of other indexes. Any index that waits for a scan advances it.

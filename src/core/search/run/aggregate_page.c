@@ -25,8 +25,10 @@ bool aggregate_page_plan(struct search_request *request) {
     }
     bool saves_texts = false;
     for (uint32_t i = 0; i < request->selectors_count && !saves_texts; i++) {
+        /* A hash may have to be opened for a number's spelling, which no rank needs. */
         saves_texts =
-            selects_text(&request->selectors[i]) && !pipeline_ranks_by(request->pipeline, i);
+            (selects_text(&request->selectors[i]) && !pipeline_ranks_by(request->pipeline, i)) ||
+            (request->selectors[i].kind == SELECT_NUMBER && !request->definition->is_on_json);
     }
     if (saves_texts) {
         request->selection = request->order = (struct hit_order){.criterion = HITS_BY_VALUE};
@@ -43,6 +45,7 @@ struct aggregate_page *aggregate_page_new(const struct search_request *request) 
     *page = (struct aggregate_page){.ranking = *request};
     page->ranking.selectors = memory_copy(request->selectors, count * sizeof(*request->selectors));
     for (uint32_t i = 0; i < count; i++) {
+        page->ranking.selectors[i].number_form = NUMBER_COMPUTED;
         if (!pipeline_ranks_by(request->pipeline, i)) {
             page->ranking.selectors[i].kind = SELECT_NOTHING;
         }

@@ -113,7 +113,7 @@ static struct property read_number(struct row_reader *reader, uint16_t field) {
  * documents need not be opened for it. */
 static struct span read_number_text(struct row_reader *reader,
                                     const struct value_selector *selector, double number) {
-    /* JSON has one spelling for each double, and only large integers are not doubles. */
+    /* JSON keeps no spelling of a number, and only large integers are not doubles. */
     const bool shows_spelling =
         selector->number_form == NUMBER_SHOWN && !reader->request->definition->is_on_json;
     const bool may_differ =

@@ -122,14 +122,10 @@ static void charge_copy(struct search *search, size_t bytes) {
     search->host->work_left -= (int64_t)(bytes / SEARCH_COPIED_BYTES_PER_WORK);
 }
 
-/* Ends the run if the state has reached the host's limit. Ends the search with an error if it has
- * outgrown the memory that a reply may have. */
+/* Ends the search with an error if it has outgrown the memory that a reply may have. */
 static bool check_memory(struct search *search) {
     const size_t bytes = result_bytes(search);
     search->has_grown = false;
-    if (search->host->state_bytes_max != 0 && bytes >= search->host->state_bytes_max) {
-        search->host->work_left = SMALLER(search->host->work_left, 0);
-    }
     const bool is_too_large = search->reader.status == ROW_TOO_LARGE || search->output.lacks_memory;
     if (bytes < search->checked_bytes && !is_too_large) {
         return true;
@@ -567,16 +563,14 @@ static bool may_drop(const struct search *search) {
 }
 
 static void scan_again(struct search *search) {
-    search_output_widen(&search->output, keyspace_of(search)->secret);
+    search_output_widen(&search->output);
     search->phase = PHASE_SCAN;
 }
 
-/* Loads the sorted hit at an index. A key that was deleted and created again during the scan can
- * have two hits. These are adjacent, or one of them has moved. */
+/* Loads the sorted hit at an index. */
 static void load_at(struct search *search, size_t i) {
     struct hit **items = search->output.hits.items;
-    const bool is_repeated = i != 0 && span_equal(items[i - 1]->rank.key, items[i]->rank.key);
-    const enum verdict verdict = is_repeated ? HIT_GONE : load_hit(search, items[i]);
+    const enum verdict verdict = load_hit(search, items[i]);
     if (search->reader.status == ROW_TOO_LARGE) {
         return; /* check_memory() ends the search. */
     }
@@ -584,7 +578,7 @@ static void load_at(struct search *search, size_t i) {
         search->awaited_count++;
     } else if (verdict != HIT_STAYS && search->asked == ASK_FETCH) {
         items[i]->is_loaded = items[i]->is_dropped = true; /* The entry node will miss it. */
-    } else if (verdict == HIT_GONE && !is_repeated && may_drop(search)) {
+    } else if (verdict == HIT_GONE && may_drop(search)) {
         items[i]->is_loaded = items[i]->is_dropped = true;
         search->output.total--;
     } else if (verdict != HIT_STAYS) {
@@ -699,6 +693,7 @@ void search_resume(struct call *call) {
         search_host_pause(host, search, search_free);
         host->next_stores = needs_all ? 0 : UINT64_C(1) << search->store;
         host->state_bytes = state_bytes(search);
+        host->reply_bytes = search_output_reply_bytes(&search->output);
     }
 }
 
@@ -773,7 +768,7 @@ static bool take_question(struct search *search, const struct search_question *q
     } else if (!page_window_read(&output->window, question->rest)) {
         return false;
     }
-    search_output_restart(output, keyspace_of(search)->secret);
+    search_output_restart(output);
     return true;
 }
 

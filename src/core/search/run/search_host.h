@@ -11,7 +11,7 @@
  *  4. The node calls `release` after the last run, and also if the request is refused, forwarded or
  *     disconnected between runs. That can happen on any thread, without a store.
  *  5. In a transaction or a script, the work is unlimited, and the command must not pause,
- *     except with `lacks_memory`, which ends the request.
+ *     except with `lacks_memory`, which ends the request. It then checks its TIMEOUT itself.
  */
 #ifndef TARN_SEARCH_HOST_H
 #define TARN_SEARCH_HOST_H
@@ -30,7 +30,6 @@ struct search_host {
     /* The work that this run may do, in the units of core/search/index/search_index.h. The command
      * subtracts its work. It is positive when the run begins. */
     int64_t work_left;
-    size_t state_bytes_max; /* the run also ends once the state has this size; 0: no limit */
     bool may_pause;
     int64_t (*clock_us)(void); /* for the TIMEOUT of a run that may not pause; or NULL */
     bool has_old_nodes;        /* the cluster has not agreed on FEATURES_SEARCH */
@@ -54,6 +53,7 @@ struct search_host {
     bool lacks_memory;    /* an index cannot be completed, so the node ends the request with OOM */
     uint64_t next_stores; /* the stores that the next run needs, as bits; 0: all */
     size_t state_bytes;   /* the memory of `state`, which counts as the client's */
+    size_t reply_bytes;   /* the part of that memory which the reply will have */
     uint64_t timeout_ms;  /* the request's TIMEOUT, or 0 */
 };
 

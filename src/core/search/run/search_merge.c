@@ -36,7 +36,6 @@ struct search_merge {
     struct index_failure failure; /* for FT.INFO: the latest of all shards */
     char *failure_bytes;          /* its strings */
     bool has_diverged;
-    bool has_repeated_key; /* in the answers of this round */
     struct buffer error;
 };
 
@@ -88,7 +87,6 @@ size_t search_merge_bytes(const struct search_merge *merge) {
 
 static void ask(struct search_merge *merge, enum search_ask kind) {
     merge->asked = kind;
-    merge->has_repeated_key = false;
     buffer_free(&merge->question);
     search_question_write(&merge->question, kind, merge->counts, merge->counts_length);
     if (kind == ASK_RESCAN) {
@@ -162,7 +160,6 @@ static void add_scanned(struct search_merge *merge, const struct rank *rank,
                         const struct property *content) {
     struct hits *hits = &merge->output.hits;
     if (!hits_would_take(hits, rank)) {
-        merge->has_repeated_key |= hits_find(hits, rank->key) != nullptr;
         return;
     }
     struct hit *hit = hits_add(hits, rank);
@@ -280,13 +277,12 @@ static enum search_round end_hits_round(struct search_merge *merge) {
     ASSERT(is_sorted);
     const size_t end = search_output_end(output);
     size_t missing = find_unloaded(output, search_output_first(output));
-    /* A first scan can meet a key twice. The repetition may have displaced another hit. */
-    const bool may_lack_hit = merge->asked == ASK_SCAN && merge->has_repeated_key;
-    if (missing == end && !may_lack_hit) {
+    if (missing == end) {
         return SEARCH_ROUND_LAST;
     }
-    if (merge->asked == ASK_FETCH || may_lack_hit) {
-        search_output_widen(output, (uintptr_t)merge);
+    if (merge->asked == ASK_FETCH) {
+        search_output_widen(output);
+        hits_keep_unique(&output->hits, (uintptr_t)merge);
         ask(merge, ASK_RESCAN);
         return SEARCH_ROUND_NEXT;
     }

@@ -51,16 +51,22 @@ size_t search_output_bytes(const struct search_output *output) {
            (output->long_part == nullptr ? 0 : output->long_part->capacity);
 }
 
+size_t search_output_reply_bytes(const struct search_output *output) {
+    const struct pipeline *pipeline = output->request->pipeline;
+    return output->hits.content_bytes + reply_bytes(&output->written) +
+           (output->long_part == nullptr ? 0 : output->long_part->length) +
+           (pipeline == nullptr ? 0 : pipeline_reply_bytes(pipeline));
+}
+
 /* ---- further scans ---- */
 
-void search_output_restart(struct search_output *output, uint64_t secret) {
+void search_output_restart(struct search_output *output) {
     hits_free(&output->hits);
     init_hits(output);
-    hits_keep_unique(&output->hits, secret);
     output->total = 0;
 }
 
-void search_output_widen(struct search_output *output, uint64_t secret) {
+void search_output_widen(struct search_output *output) {
     const struct hits *hits = &output->hits;
     page_window_widen(&output->window, output->request,
                       &(struct page_place){
@@ -69,7 +75,7 @@ void search_output_widen(struct search_output *output, uint64_t secret) {
                           .end = search_output_end(output),
                           .has_all = hits->count < hits->capacity && hits->count >= output->total,
                       });
-    search_output_restart(output, secret);
+    search_output_restart(output);
 }
 
 /* ---- content ---- */
@@ -251,7 +257,8 @@ bool search_output_write(struct search_output *output, int protocol, int64_t *wo
         extend_long_part(output, work_left);
         return is_done;
     }
-    return is_done && (pipeline == NULL || pipeline_finish(pipeline, protocol, work_left));
+    return is_done &&
+           (pipeline == NULL || pipeline_finish(pipeline, protocol, output->may_seal, work_left));
 }
 
 void search_output_reply(const struct search_output *output, struct reply *reply) {

@@ -39,17 +39,18 @@ void search_output_init(struct search_output *output, struct search_request *req
 void search_output_free(struct search_output *output);
 /* Returns the memory of the hits, the pipeline and the reply. */
 size_t search_output_bytes(const struct search_output *output);
+/* Returns the size of the loaded contents and of the reply so far. */
+size_t search_output_reply_bytes(const struct search_output *output);
 
 /* Whether the matches go straight to the pipeline. */
 static inline bool search_output_streams(const struct search_output *output) {
     return search_request_streams(output->request) && !output->is_paged;
 }
 
-/* Forgets all matches, and prepares for a scan with the output's window. That scan keeps each key
- * only once. */
-void search_output_restart(struct search_output *output, uint64_t secret);
+/* Forgets all matches, and prepares for a scan with the output's window. */
+void search_output_restart(struct search_output *output);
 /* The same, with a wider window around the page of the sorted hits. */
-void search_output_widen(struct search_output *output, uint64_t secret);
+void search_output_widen(struct search_output *output);
 
 /* Whether a hit's content (row_reader.h) from another node is well formed. */
 bool search_output_accepts(const struct search_output *output, struct span content);

@@ -16,8 +16,8 @@
  *   @t:a b*        (@t:a) b*        @t:(a b*)
  *   @t:a b | c     @t:(a b | c)     ((@t:a) b) | c
  *
- * Stop words are dropped, and so is an operator that loses all its operands. A field's condition or
- * a whole filter of only stop words matches nothing.
+ * Stop words are dropped, and so is an operator that loses all its operands. A field's condition, a
+ * whole query or the filter of KNN matches nothing if it has only stop words.
  *
  * As in Redis 8, an unknown field or a field of another type is an error from dialect 2 on. In
  * dialect 1 it matches nothing, and so does a NOINDEX field in all dialects. Negating such a

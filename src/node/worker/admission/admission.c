@@ -100,7 +100,8 @@ static enum admission for_client_eviction(const struct applicant *applicant) {
  * command goes on, because other clients may be waiting for its keys or its memory. */
 static enum admission for_unread_replies(const struct applicant *applicant) {
     struct worker *worker = applicant->worker;
-    return hold_if(worker->overflow.is_on && !long_command_has_begun(applicant->connection) &&
+    return hold_if(worker->overflow.is_on &&
+                       applicant->connection->requests->long_command == NULL &&
                        overflow_holds(worker, applicant->connection),
                    applicant, HOLD_OUTPUT);
 }

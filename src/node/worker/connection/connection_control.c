@@ -115,7 +115,7 @@ size_t connection_memory_bytes(const struct connection *connection) {
                  connection->requests->spans_capacity * sizeof(struct span);
     }
     if (connection->requests != NULL && connection->requests->long_command != NULL &&
-        connection->requests->long_command->kind->has_large_reply) {
+        connection->requests->long_command->kind->turn == WORK_TURN_RUN) {
         bytes += connection->requests->long_command->size_bytes;
     }
     if (connection->tracker != NULL) {

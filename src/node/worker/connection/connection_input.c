@@ -16,8 +16,11 @@
 /* ---- spare room of the worker ---- */
 
 static char *borrow_input(struct worker *worker) {
-    return worker->spares.inputs_count > 0 ? worker->spares.inputs[--worker->spares.inputs_count]
-                                           : memory_alloc(INPUT_BYTES);
+    if (worker->spares.inputs_count > 0) {
+        return worker->spares.inputs[--worker->spares.inputs_count];
+    }
+    atomic_fetch_add(&worker->spares.inputs_bytes, INPUT_BYTES);
+    return memory_alloc(INPUT_BYTES);
 }
 
 static void return_input(struct worker *worker, char *input) {
@@ -25,6 +28,10 @@ static void return_input(struct worker *worker, char *input) {
         worker->spares.inputs[worker->spares.inputs_count++] = input;
     } else {
         memory_free(input);
+        /* A buffer can also have grown to this size, without having been borrowed. */
+        if (atomic_load(&worker->spares.inputs_bytes) > SPARE_INPUTS_MAX * INPUT_BYTES) {
+            atomic_fetch_sub(&worker->spares.inputs_bytes, INPUT_BYTES);
+        }
     }
 }
 

@@ -19,6 +19,12 @@ static bool has_work_budget(const struct command *command) {
     return (command->rules & (RULE_READS_LONG | RULE_SEARCHES)) != 0;
 }
 
+/* A tunnel's client is paced like a direct one, because its replies are built here. */
+static bool is_paced(const struct connection *connection) {
+    return overflow_applies_to(connection) ||
+           (connection->face == FACE_TUNNEL && (connection->flags & CONNECTION_NO_EVICT) == 0);
+}
+
 /* Returns a nonzero hash of the request's kind. `items` counts its arguments or queued commands. */
 static uint64_t kind_of(const struct queued_command *command, uint32_t items) {
     const uint32_t magnitude = items > FEW_ITEMS_MAX ? (uint32_t)__builtin_clz(items) : 0;
@@ -45,7 +51,7 @@ void large_replies_note(const struct connection *connection, const struct queued
     struct node *node = connection->home->node;
     const size_t bytes = reply_own_bytes(&connection->reply);
     if (node->store_options->maxmemory == 0 || bytes < OVERFLOW_CLIENT_BYTES_MIN ||
-        !overflow_applies_to(connection) || has_work_budget(command->command->command)) {
+        !is_paced(connection) || has_work_budget(command->command->command)) {
         return;
     }
     struct large_replies *state = &node->counters.large_replies;
@@ -101,8 +107,8 @@ bool large_replies_hold(struct worker *worker, const struct connection *connecti
                         const struct request *request) {
     const struct large_replies *state = &worker->node->counters.large_replies;
     if (!is_waiting(worker) || atomic_load(&state->awaited_id) == connection->id ||
-        request->command == NULL || !may_be_large(connection, request) ||
-        !overflow_applies_to(connection) || has_begun(connection)) {
+        request->command == NULL || !may_be_large(connection, request) || !is_paced(connection) ||
+        has_begun(connection)) {
         return false;
     }
     const struct queued_command command = request_command(connection, request);

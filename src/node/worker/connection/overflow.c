@@ -240,14 +240,15 @@ static bool is_surpassed(const struct worker *worker, size_t bytes) {
 }
 
 /* Offers the worker's connections that have a fault, and returns their memory. Leaves out the
- * node's largest request, so that a single one can have any size. */
-static uint64_t find_suspects(struct worker *worker, enum removal_means means,
+ * node's largest request, so that a single one can have any size. With `only_readers`, offers only
+ * connections whose replies are under the work budget. */
+static uint64_t find_suspects(struct worker *worker, enum removal_means means, bool only_readers,
                               struct victims *suspects) {
     uint64_t sum = 0;
     struct victim spared = {.connection = NULL};
     LIST_FOR_EACH(link, &worker->connections) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
-        if (!is_subject(connection)) {
+        if (!is_subject(connection) || (only_readers && connection->replies.unsent_bytes == 0)) {
             continue;
         }
         const size_t bytes = connection_memory_bytes(connection);
@@ -274,11 +275,12 @@ static uint64_t find_suspects(struct worker *worker, enum removal_means means,
 
 /* Disconnects clients that take `bytes` together. The overflow may have another cause, such as one
  * large reply, so clients that have not stalled keep the worker's share of half the allowance. */
-static void disconnect(struct worker *worker, enum removal_means means, uint64_t bytes) {
+static void disconnect(struct worker *worker, enum removal_means means, bool only_readers,
+                       uint64_t bytes) {
     ASSERT_IN_TESTS(worker_may_touch(worker));
     const uint64_t kept_bytes = overflow_allowance(worker->node) / 2 / worker->node->worker_count;
     struct victims suspects = {.count = 0};
-    const uint64_t sum = find_suspects(worker, means, &suspects);
+    const uint64_t sum = find_suspects(worker, means, only_readers, &suspects);
     uint64_t freed_bytes = 0;
     for (uint32_t i = 0; i < suspects.count && freed_bytes < bytes; i++) {
         const struct victim *suspect = &suspects.items[i];
@@ -355,10 +357,13 @@ void overflow_review(struct worker *worker, bool has_grown) {
     }
     const uint64_t excess = excess_of(node);
     worker->overflow.is_on = excess > 0 || excess_over(node, used_bytes_of(node), URGENT_PART) > 0;
-    const enum removal_means means =
-        excess > 0 ? means_against_excess(worker) : REMOVAL_BY_EVICTING;
-    if (means != REMOVAL_BY_EVICTING) {
-        disconnect(worker, means, excess);
+    const enum removal_means means = excess_over(node, used_bytes_of(node), 1) > 0
+                                         ? means_against_excess(worker)
+                                         : REMOVAL_BY_EVICTING;
+    const bool only_readers = means == REMOVAL_BY_EVICTING;
+    const uint64_t bytes = only_readers ? work_budget_unsent_excess(node) : excess;
+    if (bytes > 0) {
+        disconnect(worker, means, only_readers, bytes);
     } else {
         atomic_store(&worker->overflow.spared_bytes, 0);
     }
@@ -381,7 +386,7 @@ static void disconnect_slow(struct worker *worker) {
         limit_of(node) + overflow_allowance(node) * (means == REMOVAL_BY_EVICTING ? 2 : 1);
     if (bytes > bytes_max) {
         /* In a cache, any remainder would evict keys, whose events can refill the buffers. */
-        disconnect(worker, means,
+        disconnect(worker, means, false,
                    bytes - (means == REMOVAL_BY_EVICTING ? limit_of(node) : bytes_max));
     }
 }

@@ -5,7 +5,7 @@
  * arises while buffers grow faster than keys are evicted, and stays if no key can be evicted.
  * With value compression, it includes the large replies that are not counted (transit.h). Unsent
  * replies beyond the work budget (work_budget.h) cause the same reactions as an overflow above the
- * allowance with no key to evict.
+ * allowance with no key to evict, but only their own clients are disconnected.
  *
  *   OVERFLOW ABOVE        REACTION
  *   a quarter allowance   each tick evicts more keys, and publishers wait for that; writers and

@@ -5,9 +5,10 @@
 #include "base/io/mutex_ranks.h"
 #include "node/worker/connection/overflow.h"
 
-/* This part of the budget is reserved for unsent replies, so a few of them delay no command. */
+/* The shares without a turn use at most half of the budget, which leaves space for replies. */
+constexpr size_t SHARED_BYTES_MAX = WORK_BUDGET_BYTES / 2;
+/* Unsent replies up to this size delay no command. */
 constexpr size_t UNSENT_BYTES_MIN = WORK_BUDGET_BYTES / 8;
-constexpr size_t SHARED_BYTES_MAX = WORK_BUDGET_BYTES - UNSENT_BYTES_MIN;
 /* The clients with at least this much unsent output have stalled unless they together read as much
  * within STALL_US. That time is long enough for overflow.h to act first. */
 constexpr size_t PROGRESS_BYTES = (size_t)1024 * 1024;
@@ -30,8 +31,11 @@ uint64_t work_budget_bound(const struct node *node) {
 }
 
 static bool has_waiters(const struct work_budget *budget) {
-    return !list_is_empty(&budget->waiting[WORK_TURN_RUN]) ||
-           !list_is_empty(&budget->waiting[WORK_TURN_COLLECT]);
+    bool has_any = false;
+    for (enum work_turn turn = 0; turn < WORK_TURNS; turn++) {
+        has_any |= !list_is_empty(&budget->waiting[turn]);
+    }
+    return has_any;
 }
 
 /* Ends a change of the budget. With `has_freed`, waiting commands may be able to continue. */
@@ -76,7 +80,9 @@ uint64_t work_budget_unsent_excess(const struct node *node) {
 static bool await_readers(struct node *node) {
     struct work_budget *budget = &node->work_budget;
     ASSERT_HELD(&budget->mutex);
-    const uint64_t excess = work_budget_unsent_excess(node);
+    const bool has_several =
+        atomic_load(&budget->unsent_bytes) - budget->largest_bytes > UNSENT_BYTES_MIN;
+    const uint64_t excess = has_several ? work_budget_unsent_excess(node) : 0;
     budget->excused_bytes = SMALLER(budget->excused_bytes, excess);
     if (excess == budget->excused_bytes) {
         budget->stall_us = 0;
@@ -93,28 +99,36 @@ static bool await_readers(struct node *node) {
     return budget->stall_us != 0;
 }
 
+/* Sets the size of the connection's unsent replies. */
+static void set_unsent(struct work_budget *budget, struct connection *connection, size_t bytes) {
+    ASSERT_HELD(&budget->mutex);
+    ASSERT(atomic_load(&budget->unsent_bytes) >= connection->replies.unsent_bytes);
+    atomic_fetch_add(&budget->unsent_bytes, bytes - connection->replies.unsent_bytes);
+    connection->replies.unsent_bytes = bytes;
+    if (bytes > budget->largest_bytes || budget->largest_reader == connection) {
+        budget->largest_reader = connection;
+        budget->largest_bytes = bytes;
+    }
+}
+
 void work_budget_add_reply(struct connection *connection, size_t bytes) {
     struct node *node = connection->home->node;
-    if (bytes < WORK_BUDGET_FREE_BYTES || node->store_options->maxmemory == 0) {
+    if (node->store_options->maxmemory == 0 || bytes < WORK_BUDGET_REPLY_BYTES_MIN ||
+        connection_output_bytes(connection) < WORK_BUDGET_FREE_BYTES) {
         return;
     }
-    connection->replies.unsent_bytes += bytes;
     mutex_lock(&node->work_budget.mutex);
-    atomic_fetch_add(&node->work_budget.unsent_bytes, bytes);
+    set_unsent(&node->work_budget, connection, connection->replies.unsent_bytes + bytes);
     unlock(node, false);
 }
 
 void work_budget_note_write(struct connection *connection, size_t sent_bytes, size_t left_bytes) {
     struct node *node = connection->home->node;
-    struct work_budget *budget = &node->work_budget;
     const size_t unsent_bytes = connection->replies.unsent_bytes;
-    const size_t freed_bytes = unsent_bytes - SMALLER(unsent_bytes, left_bytes);
-    connection->replies.unsent_bytes -= freed_bytes;
-    mutex_lock(&budget->mutex);
-    ASSERT(atomic_load(&budget->unsent_bytes) >= unsent_bytes);
-    atomic_fetch_sub(&budget->unsent_bytes, freed_bytes);
-    budget->progress_bytes += unsent_bytes >= PROGRESS_BYTES ? sent_bytes : 0;
-    unlock(node, freed_bytes != 0);
+    mutex_lock(&node->work_budget.mutex);
+    set_unsent(&node->work_budget, connection, SMALLER(unsent_bytes, left_bytes));
+    node->work_budget.progress_bytes += unsent_bytes >= PROGRESS_BYTES ? sent_bytes : 0;
+    unlock(node, left_bytes < unsent_bytes);
 }
 
 /* ---- working memory ---- */
@@ -122,11 +136,10 @@ void work_budget_note_write(struct connection *connection, size_t sent_bytes, si
 /* A client may send a whole pipeline before it reads, so its commands must not wait for its own
  * replies. overflow_holds() paces such a client instead. */
 void work_share_init(struct work_share *share, const struct connection *connection,
-                     enum work_turn turn, bool has_large_reply) {
+                     enum work_turn turn) {
     *share = (struct work_share){
         .turn = turn,
-        .ignores_readers =
-            !has_large_reply || connection->replies.unsent_bytes >= OVERFLOW_CLIENT_BYTES_MIN,
+        .ignores_readers = connection->replies.unsent_bytes >= OVERFLOW_CLIENT_BYTES_MIN,
     };
     list_init(&share->link);
 }
@@ -145,60 +158,74 @@ static void resize(struct work_budget *budget, struct work_share *share, size_t 
     share->size_bytes = bytes;
 }
 
-/* Queues a share for its turn, and returns whether it has the turn now. */
-static bool take_turn(struct work_budget *budget, struct work_share *share, bool awaits_readers) {
-    struct list *queue = &budget->waiting[share->turn];
-    if (!list_is_linked(&share->link)) {
-        list_push_back(queue, &share->link);
-    }
-    const bool is_next = awaits_readers ? share->ignores_readers : queue->next == &share->link;
+/* Returns whether a queued share gets its turn now. With `may_overtake`, the
+ * earlier shares may be waiting for readers. */
+static bool take_turn(struct work_budget *budget, struct work_share *share, bool may_overtake) {
+    const bool is_next = may_overtake || budget->waiting[share->turn].next == &share->link;
     if (!is_next || budget->holders[share->turn] != nullptr) {
         return false;
     }
-    list_remove(&share->link);
     budget->holders[share->turn] = share;
     atomic_fetch_sub(&budget->shared_bytes, share->size_bytes);
     return true;
 }
 
-/* Decides on a share that is not free. Its own size counts twice, so that a few large commands
- * leave space for small ones. */
+/* Decides on a share that is not free, and queues it unless it is admitted. Its own size counts
+ * twice, so that a few large commands leave space for small ones. */
 static bool decide(struct node *node, struct work_share *share) {
     struct work_budget *budget = &node->work_budget;
-    const bool awaits_readers = await_readers(node);
-    const bool fits = atomic_load(&budget->shared_bytes) + share->size_bytes < SHARED_BYTES_MAX &&
-                      (share->ignores_readers || work_budget_unsent_excess(node) == 0);
-    if (fits) {
-        list_remove(&share->link);
+    const bool readers_are_behind = await_readers(node);
+    const bool awaits_readers =
+        readers_are_behind && share->has_large_reply && !share->ignores_readers;
+    if (!list_is_linked(&share->link)) {
+        list_push_back(&budget->waiting[share->turn], &share->link);
     }
-    return fits || take_turn(budget, share, awaits_readers);
+    const bool is_admitted =
+        has_turn(budget, share)
+            ? !awaits_readers || share->has_passed_readers
+            : !awaits_readers &&
+                  (atomic_load(&budget->shared_bytes) + share->size_bytes < SHARED_BYTES_MAX ||
+                   take_turn(budget, share, readers_are_behind));
+    if (is_admitted) {
+        list_remove(&share->link);
+        share->has_passed_readers = share->has_large_reply;
+    }
+    return is_admitted;
+}
+
+/* Ends a decision. A share that has left the queue without the turn may have kept another one from
+ * taking it. */
+static bool end_decision(struct node *node, const struct work_share *share, bool was_waiting,
+                         bool is_admitted) {
+    unlock(node, was_waiting && is_admitted && node->work_budget.holders[share->turn] == nullptr);
+    return is_admitted;
 }
 
 bool work_budget_admit(struct node *node, struct work_share *share, size_t bytes) {
     struct work_budget *budget = &node->work_budget;
     mutex_lock(&budget->mutex);
-    resize(budget, share, bytes);
+    resize(budget, share, LARGER(bytes, share->reserved_bytes));
     const bool was_waiting = list_is_linked(&share->link);
-    const bool is_paused = budget->is_paused && share->turn == WORK_TURN_RUN;
-    const bool is_admitted =
-        !is_paused && (has_turn(budget, share) ||
-                       (bytes < WORK_BUDGET_FREE_BYTES && !was_waiting) || decide(node, share));
-    unlock(node, was_waiting && is_admitted && budget->holders[share->turn] == nullptr);
-    return is_admitted;
+    const bool is_paused = budget->is_paused && share->turn != WORK_TURN_COLLECT;
+    const bool is_free = bytes < LARGER(WORK_BUDGET_FREE_BYTES, share->reserved_bytes);
+    return end_decision(node, share, was_waiting,
+                        !is_paused && ((is_free && !was_waiting) || decide(node, share)));
 }
 
-bool work_budget_admit_again(struct node *node, struct work_share *share) {
+bool work_budget_reserve(struct node *node, struct work_share *share, size_t bytes) {
     struct work_budget *budget = &node->work_budget;
     mutex_lock(&budget->mutex);
-    resize(budget, share, 0);
-    const bool is_admitted =
-        has_turn(budget, share) || take_turn(budget, share, await_readers(node));
-    unlock(node, false);
-    return is_admitted;
+    resize(budget, share, bytes);
+    const bool was_waiting = list_is_linked(&share->link);
+    const bool is_admitted = share->reserved_bytes != 0 || decide(node, share);
+    share->reserved_bytes = is_admitted ? bytes : 0;
+    resize(budget, share, share->reserved_bytes);
+    return end_decision(node, share, was_waiting, is_admitted);
 }
 
 void work_budget_resize(struct node *node, struct work_share *share, size_t bytes) {
     mutex_lock(&node->work_budget.mutex);
+    share->reserved_bytes = 0;
     resize(&node->work_budget, share, bytes);
     unlock(node, false);
 }
@@ -217,6 +244,10 @@ static bool release(struct work_budget *budget, struct work_share *share) {
 
 void work_budget_yield(struct node *node, struct work_share *share) {
     mutex_lock(&node->work_budget.mutex);
+    if (share->reserved_bytes != 0) {
+        share->reserved_bytes = 0;
+        resize(&node->work_budget, share, 0);
+    }
     unlock(node, release(&node->work_budget, share));
 }
 

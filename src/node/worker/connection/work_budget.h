@@ -5,12 +5,14 @@
  *  1. A command never waits for its first WORK_BUDGET_FREE_BYTES.
  *  2. Beyond that, commands share WORK_BUDGET_BYTES. A command that does not fit waits for the
  *     turn, which is the right to exceed the budget. The turn is given in the order of arrival.
+ *     Commands that hold keys have a turn of their own.
  *  3. A command gives the turn up while it awaits an index or another node. An entry node has a
- *     second turn for replies that it collects. No shard needs that turn to answer, so two entry
+ *     third turn for replies that it collects. No shard needs that turn to answer, so two entry
  *     nodes cannot block each other.
- *  4. Unsent replies count as far as they do not fit below maxmemory. While they exceed the budget,
- *     commands with large replies wait for the clients to read. overflow.h disconnects clients that
- *     have stalled. If the readers still make too little progress, one more command proceeds.
+ *  4. Unsent replies count as far as they do not fit below maxmemory. While those of several
+ *     clients exceed the budget, commands with large replies wait for them to read. overflow.h
+ *     disconnects clients that have stalled. If the readers still make too little progress, one
+ *     more command proceeds.
  *
  * Thread: any worker. The functions for a connection run on the worker that has it.
  */
@@ -21,6 +23,8 @@
 
 constexpr size_t WORK_BUDGET_BYTES = (size_t)32 * 1024 * 1024;
 constexpr size_t WORK_BUDGET_FREE_BYTES = (size_t)64 * 1024;
+/* Smaller replies are ordinary output, even in a long pipeline. */
+constexpr size_t WORK_BUDGET_REPLY_BYTES_MIN = (size_t)4 * 1024;
 
 void work_budget_init(struct work_budget *budget);
 
@@ -34,15 +38,16 @@ void work_budget_pause(struct node *node, bool is_paused);
 
 /* Prepares an empty share for the connection's current command. */
 void work_share_init(struct work_share *share, const struct connection *connection,
-                     enum work_turn turn, bool has_large_reply);
+                     enum work_turn turn);
 /* Sets the size of a share, and returns whether its command may take more memory. If not, the
  * command must ask again after HOLD_WORK_BUDGET is woken, and at least every PARKING_CHECK_MS. */
 [[nodiscard]] bool work_budget_admit(struct node *node, struct work_share *share, size_t bytes);
-/* The same for a command that has discarded its memory. Only the turn lets it begin again. */
-[[nodiscard]] bool work_budget_admit_again(struct node *node, struct work_share *share);
-/* Sets the size of a share, without a decision. */
+/* The same for a command that has no memory yet, and expects to need this much. Once admitted, it
+ * does not wait again below that size. */
+[[nodiscard]] bool work_budget_reserve(struct node *node, struct work_share *share, size_t bytes);
+/* Sets the size of a share without a decision, and ends its reservation. */
 void work_budget_resize(struct node *node, struct work_share *share, size_t bytes);
-/* Gives up the turn or the place in its queue. */
+/* Gives up the turn or the place in its queue, and a reservation that has not been used. */
 void work_budget_yield(struct node *node, struct work_share *share);
 /* Ends a share. Its memory must have been freed, or passed to work_budget_add_reply(). */
 void work_budget_leave(struct node *node, struct work_share *share);
@@ -54,7 +59,8 @@ static inline bool work_budget_is_tight(const struct node *node) {
 
 /* ---- unsent replies ---- */
 
-/* Counts the last `bytes` of the connection's output until they are sent. Ignores small replies. */
+/* Counts the last `bytes` of the connection's output until they are sent. Does nothing while the
+ * whole output is below WORK_BUDGET_FREE_BYTES. */
 void work_budget_add_reply(struct connection *connection, size_t bytes);
 /* Notes a write of `sent_bytes` to a connection with such replies. Its output now takes
  * `left_bytes` of memory. */

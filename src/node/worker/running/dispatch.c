@@ -688,6 +688,8 @@ static int64_t count_answer(struct worker *worker, struct connection *connection
 /* Takes over the long read of a command whose reply began at the mark. The request ends now, with a
  * placeholder for its reply, so that the gates judge the data of this moment.
  *
+ * A read that must wait for the work budget is discarded, and its request is held.
+ *
  * The read is dropped if the client wants no reply. So is an optimistic read: the tunnel refuses
  * its cut reply as too large, and the entry node sends the request again on its own. */
 __attribute__((noinline)) static enum dispatch_outcome
@@ -697,10 +699,16 @@ begin_long_read(struct worker *worker, struct connection *connection,
     struct reply *reply = &connection->reply;
     worker->executor.environment.long_read = NULL;
     worker->is_late = true;
-    if (connection_is_silent(connection) || (connection->flags & CONNECTION_OPTIMISTIC) != 0) {
+    const bool is_dropped =
+        connection_is_silent(connection) || (connection->flags & CONNECTION_OPTIMISTIC) != 0;
+    if (is_dropped || !long_reads_reserve(connection, read)) {
         long_read_release(read);
         long_reads_schedule(worker);
         reply_rewind(reply, mark);
+        if (!is_dropped) {
+            worker->executor.environment.hits--; /* The next run counts the read's only key. */
+            return hold_for(worker, HOLD_WORK_BUDGET);
+        }
         const struct execution_timer timer =
             executor_begin(&worker->executor, command->command, reply, false);
         reply_null(reply);
@@ -729,6 +737,10 @@ run_read(struct worker *worker, struct connection *connection, const struct queu
     const struct reply_mark mark = reply_mark_here(&connection->reply);
     const unsigned flags = command->command->command->flags;
     enum dispatch_outcome outcome = DISPATCH_DONE;
+    const bool has_waited = UNLIKELY(connection->requests->long_command != NULL);
+    if (has_waited && !long_reads_reserve(connection, NULL)) {
+        return hold_for(worker, HOLD_WORK_BUDGET);
+    }
     environment->read_limits = UNLIKELY(work_budget_is_tight(worker->node))
                                    ? &long_reads_tight_limits
                                    : &long_reads_limits;
@@ -740,13 +752,17 @@ run_read(struct worker *worker, struct connection *connection, const struct queu
         run_data(worker, connection, command, request, true);
     }
     environment->read_limits = NULL;
-    if (UNLIKELY(connection->reply.buffer.length - mark.at >= WORK_BUDGET_FREE_BYTES) &&
+    if (UNLIKELY(connection->reply.buffer.length - mark.at >= WORK_BUDGET_REPLY_BYTES_MIN) &&
         outcome == DISPATCH_DONE && environment->long_read == NULL) {
         work_budget_add_reply(connection, connection->reply.buffer.length - mark.at);
     }
-    return LIKELY(environment->long_read == NULL)
-               ? outcome
-               : begin_long_read(worker, connection, command, mark);
+    if (UNLIKELY(environment->long_read != NULL)) {
+        outcome = begin_long_read(worker, connection, command, mark);
+    }
+    if (has_waited && outcome == DISPATCH_DONE) {
+        long_commands_drop(long_commands_take(connection->requests));
+    }
+    return outcome;
 }
 
 /* Returns a timer that includes the time for which the connection's long read has run. */

@@ -3,6 +3,7 @@
 #include "base/compare.h"
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "core/search/run/search_output.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/connection/work_budget.h"
 #include "node/worker/running/delays.h"
@@ -13,7 +14,8 @@
 /* A run can allocate a slab of every size class, or the results of one step of a search.
  * transit_add() multiplies this. */
 constexpr size_t RUN_TRANSIT_BYTES =
-    LARGER(HEAP_SLACK_BYTES_MAX / TRANSIT_COPIES_MAX, SEARCHING_STEP_BYTES);
+    LARGER(HEAP_SLACK_BYTES_MAX / TRANSIT_COPIES_MAX,
+           (size_t)SEARCHING_STEP_WORK *SEARCH_COPIED_BYTES_PER_WORK);
 constexpr int64_t WATCH_PERIOD_US = (int64_t)DELAY_CHECK_MS * US_PER_MS;
 
 const struct long_kind *long_commands_kind_of(const struct request *request) {
@@ -29,13 +31,13 @@ const struct long_kind *long_commands_kind_of(const struct request *request) {
 
 /* ---- lifecycle ---- */
 
-/* Moves the state of a command that has paused for the first time into the request list. */
-static struct long_command *keep(struct connection *connection, const struct long_command *first) {
+struct long_command *long_commands_keep(struct connection *connection,
+                                        const struct long_command *first) {
     struct long_command *command = memory_alloc(sizeof(*command));
     *command = *first;
     command->node = connection->home->node;
     command->watched_us = clock_monotonic_us();
-    work_share_init(&command->share, connection, WORK_TURN_RUN, command->kind->has_large_reply);
+    work_share_init(&command->share, connection, command->kind->turn);
     long_commands_put(connection->requests, command);
     return command;
 }
@@ -107,9 +109,10 @@ static enum long_step run_and_account(const struct long_call *run) {
         return step;
     }
     if (connection->requests->long_command == nullptr) {
-        command = keep(connection, command);
+        command = long_commands_keep(connection, command);
     }
     connection_next_request(connection)->tries = 0; /* After progress, it needs no stop. */
+    command->share.has_large_reply |= command->reply_bytes >= WORK_BUDGET_FREE_BYTES;
     work_budget_resize(command->node, &command->share, command->size_bytes);
     if (step == LONG_AWAITS_INDEX) {
         long_commands_yield(connection);
@@ -129,9 +132,20 @@ static enum long_step run_in_transit(const struct long_call *run) {
     return step;
 }
 
+static bool is_admitted(struct long_command *command) {
+    return command->state == nullptr && command->expected_bytes != 0
+               ? work_budget_reserve(command->node, &command->share, command->expected_bytes)
+               : work_budget_admit(command->node, &command->share, command->size_bytes);
+}
+
 enum long_step long_commands_run(const struct long_kind *kind, struct long_call run) {
     struct connection *connection = run.connection;
     struct long_command *earlier = connection->requests->long_command;
+    struct long_command first = {.kind = kind};
+    /* A long query takes its memory in the first run, so it waits before that. */
+    if (earlier == nullptr && (first.expected_bytes = searching_query_bytes(run.request)) != 0) {
+        earlier = long_commands_keep(connection, &first);
+    }
     if (earlier != nullptr) {
         ASSERT(earlier->kind == kind);
         if (connection->home == run.worker && !connection->is_away) {
@@ -143,12 +157,11 @@ enum long_step long_commands_run(const struct long_kind *kind, struct long_call 
             long_commands_drop(long_commands_take(connection->requests));
             return LONG_DONE;
         }
-        if (!work_budget_admit(earlier->node, &earlier->share, earlier->size_bytes)) {
+        if (!is_admitted(earlier)) {
             connection_next_request(connection)->tries = 0;
             return LONG_AWAITS_BUDGET;
         }
     }
-    struct long_command first = {.kind = kind};
     run.command = earlier != nullptr ? earlier : &first;
     return is_measured(run.worker->node) ? run_in_transit(&run) : run_and_account(&run);
 }

@@ -22,6 +22,9 @@ const struct long_kind *long_commands_kind_of(const struct request *request);
 /* Does the next run of the connection's next request, and keeps its state unless it is done. The
  * caller leaves `run.command` unset. */
 [[nodiscard]] enum long_step long_commands_run(const struct long_kind *kind, struct long_call run);
+/* Copies the state of a command that pauses for the first time into the request list. */
+struct long_command *long_commands_keep(struct connection *connection,
+                                        const struct long_command *first);
 /* Frees a state that has been taken out of its request list. Ignores nullptr. Any thread. */
 void long_commands_drop(struct long_command *command);
 

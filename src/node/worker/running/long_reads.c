@@ -8,6 +8,7 @@
 #include "node/worker/request/blocked.h"
 #include "node/worker/running/blocking.h"
 #include "node/worker/running/crash_details.h"
+#include "node/worker/running/long_commands.h"
 #include "node/worker/slots/slot_load.h"
 #include "node/worker/state/deadlines.h"
 
@@ -25,12 +26,6 @@
 
 const struct read_limits long_reads_limits = READ_LIMITS(AT_ONCE_BYTES);
 const struct read_limits long_reads_tight_limits = READ_LIMITS(STEP_BYTES);
-
-/* The context of a read's waker. It lasts until the stores have let go of the read. */
-struct read_share {
-    struct work_share share;
-    struct worker *home;
-};
 
 struct waiting_read {
     struct blocked blocked;
@@ -98,21 +93,47 @@ static void release(struct blocked *blocked) {
 static const struct blocking_kind kind = {
     .is_job = true, .is_there = is_there, .answer = answer, .release = release};
 
-/* ---- the waker's functions ---- */
+/* ---- the share of the work budget ---- */
 
+/* The state of a read's long command is its home worker, which needs no release. */
+static void drop_nothing(void *) {
+}
+
+static const struct long_kind share_kind = {.drop = drop_nothing, .turn = WORK_TURN_RUN};
+
+/* Returns the long command that has the share of the connection's read. */
+static struct long_command *share_of(struct connection *connection) {
+    struct long_command *command = connection->requests->long_command;
+    if (command == nullptr) {
+        command = long_commands_keep(
+            connection, &(struct long_command){.kind = &share_kind, .state = connection->home});
+        command->share.has_large_reply = true;
+    }
+    return command;
+}
+
+bool long_reads_reserve(struct connection *connection, const struct long_read *read) {
+    struct long_command *command = share_of(connection);
+    if (read != nullptr) {
+        command->expected_bytes = long_read_expected_bytes(read);
+    }
+    return command->expected_bytes < WORK_BUDGET_FREE_BYTES ||
+           work_budget_reserve(command->node, &command->share, command->expected_bytes);
+}
+
+/* The waker's functions. Their context is that long command. */
 static void wake(void *context) {
-    loop_wake(((const struct read_share *)context)->home->loop);
+    const struct worker *home = ((const struct long_command *)context)->state;
+    loop_wake(home->loop);
 }
 
 static bool admit(void *context, size_t bytes) {
-    struct read_share *own = context;
-    return work_budget_admit(own->home->node, &own->share, bytes);
+    struct long_command *command = context;
+    return work_budget_admit(command->node, &command->share, bytes);
 }
 
 static void free_share(void *context) {
-    struct read_share *own = context;
-    work_budget_leave(own->home->node, &own->share);
-    memory_free(own);
+    long_commands_drop(context);
 }
 
 /* ---- reads ---- */
@@ -132,13 +153,13 @@ void long_reads_begin(struct worker *worker, struct connection *connection,
         waiting->pattern_count = node_keys_pattern(worker->node, command->args[1]);
         atomic_fetch_add(waiting->pattern_count, 1);
     }
-    struct read_share *own = memory_alloc(sizeof(*own));
-    own->home = connection->home;
-    work_share_init(&own->share, connection, WORK_TURN_RUN, true);
-    work_budget_resize(worker->node, &own->share, long_read_bytes(waiting->read));
+    struct long_command *share = long_commands_take(connection->requests);
+    if (share->share.reserved_bytes == 0) {
+        work_budget_resize(worker->node, &share->share, long_read_bytes(waiting->read));
+    }
     long_read_detach(
         waiting->read, &connection->reply, mark,
-        (struct read_waker){.wake = wake, .admit = admit, .release = free_share, .context = own});
+        (struct read_waker){.wake = wake, .admit = admit, .release = free_share, .context = share});
     blocking_begin(connection, &waiting->blocked);
     long_reads_schedule(worker);
 }

@@ -4,6 +4,7 @@
 #include "base/io/clock.h"
 #include "core/access/permit.h"
 #include "core/search/run/search_host.h"
+#include "core/search/run/search_output.h"
 #include "core/search/syntax/syntax_error.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/admission/search_reach.h"
@@ -117,6 +118,14 @@ void searching_limit_filling(struct worker *worker) {
 
 /* ---- runs ---- */
 
+size_t searching_query_bytes(const struct queued_command *request) {
+    constexpr size_t bytes_per_character = 40; /* for a list of short tags */
+    const bool has_query =
+        (request->command->command->rules & RULE_SEARCHES) != 0 && request->args_count > 2;
+    const size_t bytes = has_query ? request->args[2].length * bytes_per_character : 0;
+    return bytes < WORK_BUDGET_FREE_BYTES ? 0 : bytes;
+}
+
 /* Prepares a host without limits on its work. */
 static void begin_run(struct searching *searching, const struct long_call *run) {
     *searching = (struct searching){
@@ -186,6 +195,7 @@ static enum long_step pause_search(const struct searching *searching, const stru
     };
     command->state = search;
     command->size_bytes = host->state_bytes;
+    command->reply_bytes = host->reply_bytes;
     command->next_stores = host->next_stores;
     command->is_cancelable = (run->call->command->flags & COMMAND_WRITE) == 0;
     if (notes_may_be_due(run->worker)) { /* FT.DROPINDEX DD is noted with its first step. */
@@ -204,17 +214,16 @@ static enum long_step pause_search(const struct searching *searching, const stru
 
 static enum long_step run_search(const struct long_call *run) {
     const struct long_search *earlier = run->command->state;
-    const size_t size_bytes = run->command->size_bytes;
     struct searching searching;
     struct search_host *host = &searching.host;
     begin_run(&searching, run);
     searching.began_us = clock_monotonic_us();
     host->may_pause = true;
-    host->work_left = SEARCHING_STEP_WORK;
-    host->state_bytes_max =
-        size_bytes < WORK_BUDGET_FREE_BYTES && work_budget_is_tight(run->worker->node)
-            ? WORK_BUDGET_FREE_BYTES
-            : size_bytes + SEARCHING_STEP_BYTES;
+    /* While the budget is tight, a run must not produce a large reply without being admitted. */
+    host->work_left =
+        work_budget_is_tight(run->worker->node) && !run->command->share.has_large_reply
+            ? WORK_BUDGET_FREE_BYTES / SEARCH_COPIED_BYTES_PER_WORK
+            : SEARCHING_STEP_WORK;
     host->fetch_value = fetch_value;
     if (earlier != nullptr) {
         host->state = earlier->state;
@@ -242,10 +251,11 @@ static void drop(void *state) {
 
 static const char *find_timeout(struct long_command *command) {
     const struct long_search *search = command->state;
-    return search_has_timed_out(search->timeout_ms, timed_us_at(search, clock_monotonic_us()))
+    return search != nullptr && search_has_timed_out(search->timeout_ms,
+                                                     timed_us_at(search, clock_monotonic_us()))
                ? SEARCH_TIMEOUT_ERROR
                : nullptr;
 }
 
 const struct long_kind searching_kind = {
-    .run = run_search, .drop = drop, .find_error = find_timeout, .has_large_reply = true};
+    .run = run_search, .drop = drop, .find_error = find_timeout, .turn = WORK_TURN_RUN};

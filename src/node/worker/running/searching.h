@@ -13,8 +13,6 @@
 
 /* The work of one run, which takes about 200 µs. */
 #define SEARCHING_STEP_WORK 20000
-/* A run ends once it has added this much memory. */
-constexpr size_t SEARCHING_STEP_BYTES = (size_t)512 * 1024;
 /* A run asks for no further value from disk once it has asked for this many bytes. */
 #define SEARCHING_FETCH_BYTES ((size_t)512 * 1024)
 
@@ -23,6 +21,10 @@ constexpr size_t SEARCHING_STEP_BYTES = (size_t)512 * 1024;
 #define SEARCHING_SLACK_PART 10
 
 extern const struct long_kind searching_kind;
+
+/* Estimates the memory of a request's parsed query. Returns 0 if that is small, or for any command
+ * without RULE_SEARCHES. */
+size_t searching_query_bytes(const struct queued_command *request);
 
 /* Runs such a command to its end, in a transaction or a script. `run.command` is not used. */
 void searching_run_at_once(const struct long_call *run);

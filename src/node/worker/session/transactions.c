@@ -1,5 +1,4 @@
 #include "node/worker/session/transactions.h"
-#include "node/worker/connection/work_budget.h"
 
 #include "base/memory.h"
 #include "core/forwarding/info_saves.h"
@@ -7,6 +6,7 @@
 #include "node/worker/admission/slot_admission.h"
 #include "node/worker/connection/batch_memory.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/pubsub/returned_messages.h"
 #include "node/worker/request/client_transaction.h"
 #include "node/worker/request/session.h"
@@ -231,7 +231,8 @@ static void exec_command(struct session *session) {
         connection->replies.exec_commands = transaction->commands_count;
         const size_t bytes_before = reply_own_bytes(session->reply);
         run_checked(session, transaction);
-        if (UNLIKELY(reply_own_bytes(session->reply) >= bytes_before + WORK_BUDGET_FREE_BYTES) &&
+        if (UNLIKELY(reply_own_bytes(session->reply) >=
+                     bytes_before + WORK_BUDGET_REPLY_BYTES_MIN) &&
             transaction_has_rule(connection, RULE_READS_LONG | RULE_SEARCHES)) {
             work_budget_add_reply(connection, reply_own_bytes(session->reply) - bytes_before);
         }

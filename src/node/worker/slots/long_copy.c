@@ -186,4 +186,4 @@ static enum long_step run_copy(const struct long_call *run) {
     return LONG_PAUSED;
 }
 
-const struct long_kind long_copy_kind = {.run = run_copy, .drop = drop};
+const struct long_kind long_copy_kind = {.run = run_copy, .drop = drop, .turn = WORK_TURN_WRITE};

@@ -94,4 +94,5 @@ static void drop(void *state) {
     worker_post_to_store(restore->owner, &restore->post);
 }
 
-const struct long_kind long_restore_kind = {.run = run_restore, .drop = drop};
+const struct long_kind long_restore_kind = {
+    .run = run_restore, .drop = drop, .turn = WORK_TURN_WRITE};

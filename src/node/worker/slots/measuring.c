@@ -12,8 +12,8 @@
 #define REPORT_AGE_US_MAX (HOUSEKEEPING_PERIOD_MS * US_PER_MS * 5 / 4)
 
 /* Memory that workers allocate and that is not data: for images, for the log, for reads of cold
- * values, and for the key samples of eviction. The server's other threads have an arena of their
- * own, which memory_totals_read() tells apart.
+ * values, for input buffers, and for the key samples of eviction. The server's other threads have
+ * an arena of their own, which memory_totals_read() tells apart.
  *
  * The sum includes paged blocks (base/paging.h), which the allocator does not count. Until such a
  * block is written, too little of the clients' buffers counts toward maxmemory. Data always counts
@@ -23,7 +23,11 @@ static uint64_t own_bytes_of_workers(const struct node *node) {
     for (uint32_t i = 0; i < node->keyspace->store_count; i++) {
         sample_bytes += atomic_load(&node->keyspace->stores[i]->sample_bytes);
     }
-    return sample_bytes +
+    uint64_t input_bytes = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        input_bytes += atomic_load(&node->workers[i]->spares.inputs_bytes);
+    }
+    return sample_bytes + input_bytes +
            atomic_load_explicit(&node->counters.cutting_bytes, memory_order_relaxed) +
            atomic_load_explicit(&node->counters.copy_payload_bytes, memory_order_relaxed) +
            atomic_load_explicit(&node->counters.former_log_bytes, memory_order_relaxed) +

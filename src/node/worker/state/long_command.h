@@ -1,5 +1,6 @@
 /* Long command: the state of a request that takes several runs. RESTORE, RENAME, COPY, MOVE and the
- * search commands are its kinds. running/long_commands.h runs them, and has their rules.
+ * search commands are its kinds. running/long_commands.h runs them, and has their rules. A long
+ * read uses only the state's share of the work budget (running/long_reads.h).
  *
  * The state belongs to the next request of a connection. The last run frees it. Whatever ends the
  * request without a last run calls long_commands_drop(): a refusal, forwarding, or a disconnect.
@@ -43,19 +44,21 @@ struct long_kind {
     /* Returns the error that ends the command instead of its next run, or nullptr. The function may
      * be nullptr, too. */
     const char *(*find_error)(struct long_command *command);
-    bool has_large_reply;
+    enum work_turn turn;
 };
 
 struct long_command {
     const struct long_kind *kind;
 
     /* Set by the kind. */
-    void *state;          /* nullptr in the first run */
-    size_t size_bytes;    /* the working memory */
-    uint64_t next_stores; /* the stores that the next run needs, as bits; 0: the usual ones */
-    bool is_cancelable;   /* the command ends early if its client disconnects */
+    void *state;           /* nullptr in the first run */
+    size_t reply_bytes;    /* the part of size_bytes that will be in the reply */
+    size_t size_bytes;     /* the working memory */
+    uint64_t next_stores;  /* the stores that the next run needs, as bits; 0: the usual ones */
+    size_t expected_bytes; /* to be reserved before the command begins, or 0 */
+    bool is_cancelable;    /* the command ends early if its client disconnects */
 
-    /* Private to running/long_commands.c. */
+    /* Set by running/long_commands.c. */
     struct node *node;
     struct work_share share;
     int64_t ran_us;     /* the duration of the runs so far */

@@ -222,6 +222,7 @@ static bool has_chores(const struct worker *worker) {
 static void index_step(struct worker *worker) {
     struct store *store = worker_store(worker);
     int64_t work_left = TICK_INDEX_WORK;
+    ASSERT_IN_TESTS(worker->running == NULL); /* A transaction must not lose its reserved rows. */
     search_indexes_set_waker(store, cutting_waker(worker));
     searching_limit_filling(worker);
     if (search_indexes_step(store, &work_left)) {

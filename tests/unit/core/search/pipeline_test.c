@@ -80,7 +80,7 @@ static void add(struct pipeline *pipeline, size_t number, const struct sample *s
 
 /* Frees the pipeline, and returns its reply with one space after each value. "*" begins a row. */
 static const char *finish(struct pipeline *pipeline, int64_t step_work) {
-    for (int64_t work = step_work; !pipeline_finish(pipeline, 2, &work);) {
+    for (int64_t work = step_work; !pipeline_finish(pipeline, 2, true, &work);) {
         work = step_work;
     }
     struct reply reply;

@@ -84,7 +84,6 @@ struct way {
     bool is_restricted;
     bool has_old_nodes;
     size_t memory_max;
-    size_t state_bytes_max;
     int64_t (*clock_us)(void);
     void (*between)(struct call_harness *harness, unsigned runs);
     unsigned runs;          /* a result */
@@ -131,7 +130,6 @@ static struct buffer run_args(struct call_harness *harness, struct way *way,
             .work_left = way->step_work != 0 ? way->step_work : SEARCH_WORK_UNLIMITED,
             .may_pause = way->step_work != 0,
             .has_old_nodes = way->has_old_nodes,
-            .state_bytes_max = way->state_bytes_max,
             .clock_us = way->clock_us,
             .may_read_key = way->is_restricted ? is_even : NULL,
             .may_use_prefix = way->is_restricted ? covers_nothing : NULL,
@@ -820,7 +818,7 @@ static int64_t slow_clock_us(void) {
     return now_us += 1'000'000;
 }
 
-START_TEST(host_limits_the_time_of_a_transaction_and_the_memory_of_a_run) {
+START_TEST(timeout_ends_a_search_that_cannot_pause) {
     struct call_harness harness;
     open_indexed(&harness, STORES);
     for (int i = 0; i < 2000; i++) {
@@ -831,9 +829,6 @@ START_TEST(host_limits_the_time_of_a_transaction_and_the_memory_of_a_run) {
     struct buffer whole = run(&harness, &way, "FT.SEARCH i * LIMIT 0 2000");
     expect_same(run(&harness, &way, "FT.SEARCH i * LIMIT 0 2000 TIMEOUT 1000000"), &whole, "long");
     expect_part(run(&harness, &way, "FT.SEARCH i * LIMIT 0 2000 TIMEOUT 1000"), "-SEARCH_TIMEOUT ");
-    way = (struct way){.step_work = INT32_MAX, .state_bytes_max = 4096};
-    expect_same(run(&harness, &way, "FT.SEARCH i * LIMIT 0 2000"), &whole, "in steps");
-    ck_assert_uint_gt(way.runs, 100);
     buffer_free(&whole);
     call_harness_close(&harness);
 }
@@ -850,7 +845,7 @@ int main(void) {
         steady_expirations_do_not_starve_a_search,
         search_begins_again_if_its_index_is_replaced,
         search_that_outgrows_the_memory_of_a_reply_is_refused,
-        host_limits_the_time_of_a_transaction_and_the_memory_of_a_run,
+        timeout_ends_a_search_that_cannot_pause,
         index_is_filled_only_while_memory_is_available,
         report_names_the_latest_failure_of_all_shards,
         shard_sends_stored_numbers_only_if_all_nodes_can_read_them,
