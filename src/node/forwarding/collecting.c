@@ -9,7 +9,10 @@
 #include "node/worker/request/client_transaction.h"
 #include "node/worker/running/searching.h"
 
+/* A discarded reply is expected to have this multiple of the size that has arrived. */
 constexpr size_t ESTIMATE_FACTOR = 8;
+/* Answers that arrive whole are not reviewed, so each search has this much for them. */
+constexpr size_t SMALL_ANSWERS_BYTES = WORK_BUDGET_FREE_BYTES / 2;
 
 /* Whether the next request is a long read, a search, or EXEC with one of them, and is sent on its
  * own or as a fanout. The connection of a resolver has no requests. */
@@ -102,10 +105,20 @@ void collecting_review(struct connection *connection) {
     }
 }
 
+void collecting_note(struct connection *connection) {
+    work_budget_resize(connection->home->node, share_of(connection),
+                       SMALL_ANSWERS_BYTES + connection->remote.operation_bytes +
+                           query_bytes(connection));
+}
+
 bool collecting_hold(struct connection *connection) {
     const size_t discarded_bytes = connection->forwarder->attempt.discarded_bytes;
     const size_t bytes = discarded_bytes != 0 ? discarded_bytes : query_bytes(connection);
-    if (bytes == 0 || work_budget_reserve(connection->home->node, share_of(connection), bytes)) {
+    if (bytes == 0) {
+        collecting_note(connection);
+        return false;
+    }
+    if (work_budget_reserve(connection->home->node, share_of(connection), bytes)) {
         return false;
     }
     parking_park(connection->home, connection, HOLD_WORK_BUDGET);

@@ -18,8 +18,10 @@
 /* Accounts for a reply that has arrived in part. If that discards the request, the inlets that have
  * a flight are freed. */
 void collecting_review(struct connection *connection);
-/* Reserves memory for a departing request that has been discarded, or has a long query. Returns
- * whether the connection has to wait for it. */
+/* Accounts for the memory that a search keeps between its rounds: remote_client.operation_bytes. */
+void collecting_note(struct connection *connection);
+/* Reserves memory for a departing search, or a request that has been discarded. Returns whether the
+ * connection has to wait for it. */
 [[nodiscard]] bool collecting_hold(struct connection *connection);
 /* Gives up the turn, before a wait that may last as long as an outage. */
 void collecting_yield(struct connection *connection);

@@ -451,9 +451,11 @@ static bool end_merge_round(struct fanout *fanout) {
     struct search_merge *merge = own_of(fanout)->merge;
     for (uint32_t i = 0; i < fanout->questions_count; i++) {
         search_merge_add(merge, question_text(&fanout->questions[i]));
-        reply_clear(&fanout->questions[i].answer);
+        reply_free(&fanout->questions[i].answer);
     }
     const enum search_round next = search_merge_end_round(merge);
+    fanout->connection->remote.operation_bytes = search_merge_bytes(merge);
+    collecting_note(fanout->connection);
     if (next == SEARCH_ROUND_NEXT) {
         begin_round(fanout, ROUND_MERGE);
     } else if (next == SEARCH_ROUND_DIVERGED) {
