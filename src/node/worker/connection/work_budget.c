@@ -113,8 +113,7 @@ static void set_unsent(struct work_budget *budget, struct connection *connection
 
 void work_budget_add_reply(struct connection *connection, size_t bytes) {
     struct node *node = connection->home->node;
-    if (node->store_options->maxmemory == 0 || bytes < WORK_BUDGET_REPLY_BYTES_MIN ||
-        connection_output_bytes(connection) < WORK_BUDGET_FREE_BYTES) {
+    if (node->store_options->maxmemory == 0 || bytes < WORK_BUDGET_REPLY_BYTES_MIN) {
         return;
     }
     mutex_lock(&node->work_budget.mutex);

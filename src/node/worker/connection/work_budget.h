@@ -59,9 +59,16 @@ static inline bool work_budget_is_tight(const struct node *node) {
 
 /* ---- unsent replies ---- */
 
-/* Counts the last `bytes` of the connection's output until they are sent. Does nothing while the
- * whole output is below WORK_BUDGET_FREE_BYTES. */
+/* Counts the last `bytes` of the connection's output until they are sent. Ignores small replies. */
 void work_budget_add_reply(struct connection *connection, size_t bytes);
+/* The same for a command that has run at once. Such replies are too frequent to count before the
+ * client's output has piled up. */
+static inline void work_budget_add_quick_reply(struct connection *connection, size_t bytes) {
+    if (UNLIKELY(bytes >= WORK_BUDGET_REPLY_BYTES_MIN) &&
+        connection_output_bytes(connection) >= WORK_BUDGET_FREE_BYTES) {
+        work_budget_add_reply(connection, bytes);
+    }
+}
 /* Notes a write of `sent_bytes` to a connection with such replies. Its output now takes
  * `left_bytes` of memory. */
 void work_budget_note_write(struct connection *connection, size_t sent_bytes, size_t left_bytes);

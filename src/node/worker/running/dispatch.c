@@ -752,12 +752,10 @@ run_read(struct worker *worker, struct connection *connection, const struct queu
         run_data(worker, connection, command, request, true);
     }
     environment->read_limits = NULL;
-    if (UNLIKELY(connection->reply.buffer.length - mark.at >= WORK_BUDGET_REPLY_BYTES_MIN) &&
-        outcome == DISPATCH_DONE && environment->long_read == NULL) {
-        work_budget_add_reply(connection, connection->reply.buffer.length - mark.at);
-    }
     if (UNLIKELY(environment->long_read != NULL)) {
         outcome = begin_long_read(worker, connection, command, mark);
+    } else {
+        work_budget_add_quick_reply(connection, connection->reply.buffer.length - mark.at);
     }
     if (has_waited && outcome == DISPATCH_DONE) {
         long_commands_drop(long_commands_take(connection->requests));

@@ -231,10 +231,8 @@ static void exec_command(struct session *session) {
         connection->replies.exec_commands = transaction->commands_count;
         const size_t bytes_before = reply_own_bytes(session->reply);
         run_checked(session, transaction);
-        if (UNLIKELY(reply_own_bytes(session->reply) >=
-                     bytes_before + WORK_BUDGET_REPLY_BYTES_MIN) &&
-            transaction_has_rule(connection, RULE_READS_LONG | RULE_SEARCHES)) {
-            work_budget_add_reply(connection, reply_own_bytes(session->reply) - bytes_before);
+        if (transaction_has_rule(connection, RULE_READS_LONG | RULE_SEARCHES)) {
+            work_budget_add_quick_reply(connection, reply_own_bytes(session->reply) - bytes_before);
         }
     }
     transaction_drop(session->worker, connection);

@@ -14,8 +14,7 @@ static void begin(void) {
     workers = workers_new(1);
     node = &workers->node;
     workers->store_options.maxmemory = 1;
-    readers[0] = readers[1] =
-        (struct connection){.home = node->workers[0], .output.pieces_bytes = MIB};
+    readers[0] = readers[1] = (struct connection){.home = node->workers[0]};
     for (int i = 0; i < SHARES; i++) {
         work_share_init(&shares[i], &readers[0], WORK_TURN_RUN);
         shares[i].has_large_reply = i != SHARES - 1;
