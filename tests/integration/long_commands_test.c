@@ -245,15 +245,17 @@ static void expect_replies(redisContext *const *clients, int count) {
     }
 }
 
-/* Waits until the command of this client has had its first run. */
+/* Waits until the command of this client has had its first run, and has paused. */
 static void await_begun(const struct scene *scene, int number) {
     char name[32];
     snprintf(name, sizeof(name), "name=client%d ", number);
+    const bool is_read = rows[number % ROWS].trait == READS;
     for (struct patience patience = PATIENCE;;) {
         redisReply *list = redisCommand(scene->owner, "CLIENT LIST");
-        const char *line = strstr(list->str, name);
-        const char *command = line == nullptr ? "" : strstr(line, " cmd=") + strlen(" cmd=");
-        const bool has_begun = strncasecmp(command, rows[number % ROWS].command, 4) == 0;
+        char *line = strstr(list->str, name);
+        const char *fields = line == nullptr ? "" : strsep(&line, "\n");
+        const bool has_begun = is_read ? line != nullptr && strstr(fields, "cmd=client") == nullptr
+                                       : strstr(fields, "waiting-for=memory") != nullptr;
         freeReplyObject(list);
         if (has_begun) {
             return;
@@ -281,6 +283,18 @@ static long long fill_up(redisContext *admin) {
              bytes);
     EXPECT(admin, "+OK", command);
     return bytes;
+}
+
+/* The manual's bound is 1.15 times maxmemory, 32 MiB, and the work budget. */
+static void expect_within_bound(const struct scene *scene, const long long *limits) {
+    for (size_t i = 0; i < scene->count; i++) {
+        const struct server *node = &scene->nodes[i];
+        ck_assert_int_eq(info(scene->admins[i], "evicted_keys"), 0);
+        const long long bound = limits[i] * 115 / 100 + 32 * MIB + 32 * MIB;
+        const long long peak = status_bytes(node, "VmHWM:") - status_bytes(node, "RssFile:");
+        ck_assert_msg(server_is_sanitized() || peak <= bound, "node %zu: %lld MiB of %lld", i,
+                      peak / MIB, bound / MIB);
+    }
 }
 
 START_TEST(a_crowd_evicts_nothing_and_stays_within_the_bound) {
@@ -316,19 +330,38 @@ START_TEST(a_crowd_evicts_nothing_and_stays_within_the_bound) {
     EXPECT(other, "[]", "KEYS nothing*");
     EXPECT(other, "[:10000]", "FT.SEARCH docs * LIMIT 0 0");
     expect_replies(crowd, count);
-    for (size_t i = 0; i < scene.count; i++) {
-        const struct server *node = &scene.nodes[i];
-        ck_assert_int_eq(info(scene.admins[i], "evicted_keys"), 0);
-        /* The manual adds the work budget, the first 64 KiB of each command, and the WAL. */
-        const long long bound = limits[i] * 115 / 100 + 32 * MIB + 32 * MIB;
-        const long long peak = status_bytes(node, "VmHWM:") - status_bytes(node, "RssFile:");
-        ck_assert_msg(server_is_sanitized() || peak <= bound, "node %zu: %lld MiB of %lld", i,
-                      peak / MIB, bound / MIB);
-    }
+    expect_within_bound(&scene, limits);
     for (int i = 0; i < count; i++) {
         redisFree(crowd[i]);
     }
     redisFree(other);
+    scene_stop(&scene);
+}
+END_TEST
+
+/* The replies of the table fit in the kernel's socket buffers, so they never pile up at the entry
+ * node. These have 8 MB each. */
+START_TEST(unread_replies_stay_within_the_bound) {
+    constexpr int count = 15; /* The first rows are reads, so expect_replies() suits them. */
+    struct scene scene = scene_start(_i, 0);
+    run_script(scene.owner,
+               "for i = 1, ARGV[1] do redis.call('RPUSH', '{a}wide', ('w'):rep(4000)) end", 2000);
+    long long limits[2];
+    for (size_t i = 0; i < scene.count; i++) {
+        limits[i] = fill_up(scene.admins[i]);
+    }
+    redisContext *crowd[count];
+    for (int i = 0; i < count; i++) {
+        crowd[i] = scene_connect(&scene);
+        EXPECT(crowd[i], "+OK", "CLIENT NO-EVICT ON");
+        client_send(crowd[i], "LRANGE {a}wide 0 -1");
+    }
+    server_sleep_ms(500);
+    expect_replies(crowd, count);
+    expect_within_bound(&scene, limits);
+    for (int i = 0; i < count; i++) {
+        redisFree(crowd[i]);
+    }
     scene_stop(&scene);
 }
 END_TEST
@@ -372,21 +405,23 @@ START_TEST(a_long_command_is_neither_idle_nor_an_outage) {
         }
     }
 
-    /* The sweep that closes an idle client has seen the others, which have waited longer. */
+    /* The timeout takes a second, and the sweep of all clients another one. */
     redisContext *idler = scene_connect(&scene);
     EXPECT(scene.admins[0], "+OK", "CONFIG SET timeout 1");
-    for (struct pollfd end = {.fd = idler->fd, .events = POLLIN}; poll(&end, 1, 100) == 0;) {
+    struct pollfd end = {.fd = idler->fd, .events = POLLIN};
+    for (int i = 0; i < 22 || poll(&end, 1, 0) == 0; i++) {
+        server_sleep_ms(100);
         EXPECT(scene.admins[0], "+PONG", "PING");
         EXPECT(observer, "+PONG", "PING");
     }
-    server_sleep_ms(300);
     EXPECT(scene.admins[0], "+OK", "CONFIG SET timeout 0");
     for (int i = 0; i < ROWS; i++) {
         if (rows[i].trait == CANCELS) {
             eventually((send_numbered(observer, "EXISTS {a}after-own#", i),
                         strcmp(client_read(observer).bytes, ":1") == 0));
         } else if (rows[i].trait != IS_BRIEF) {
-            expect_numbered(observer, ":0", "EXISTS {a}after-own# {a}after-other#", i);
+            expect_numbered(observer, ":0", "EXISTS {a}after-own#", i);
+            expect_numbered(observer, ":0", "EXISTS {a}after-other#", i);
         }
     }
 
@@ -419,6 +454,7 @@ int main(void) {
     tcase_add_test(tcase, the_table_has_every_command_that_can_pause);
     tcase_add_loop_test(tcase, a_crowd_evicts_nothing_and_stays_within_the_bound, first,
                         UNIT_COUNT(layouts));
+    tcase_add_loop_test(tcase, unread_replies_stay_within_the_bound, first, UNIT_COUNT(layouts));
     tcase_add_loop_test(tcase, a_long_command_is_neither_idle_nor_an_outage, first,
                         UNIT_COUNT(layouts));
     suite_add_tcase(suite, tcase);

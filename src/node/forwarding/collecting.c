@@ -8,6 +8,7 @@
 #include "node/worker/connection/work_budget.h"
 #include "node/worker/request/client_transaction.h"
 #include "node/worker/running/searching.h"
+#include "node/worker/state/connection_state.h"
 
 /* A discarded reply is expected to have this multiple of the size that has arrived. */
 constexpr size_t ESTIMATE_FACTOR = 8;
@@ -74,7 +75,8 @@ static void discard(struct connection *connection, size_t bytes) {
     ordering_meter_stop(&forwarder->ordering, false);
     /* The whole reply may be much larger. A further discard raises the estimate again, until only
      * the turn admits it. */
-    forwarder->attempt.discarded_bytes = SMALLER(ESTIMATE_FACTOR * bytes, WORK_BUDGET_BYTES);
+    const size_t estimate = LARGER(ESTIMATE_FACTOR * bytes, 2 * forwarder->attempt.discarded_bytes);
+    forwarder->attempt.discarded_bytes = SMALLER(estimate, WORK_BUDGET_BYTES);
     work_budget_resize(connection->home->node, forwarder->attempt.share, 0);
     forwarder_go_on(connection);
 }
@@ -133,9 +135,20 @@ void collecting_yield(struct connection *connection) {
     }
 }
 
+/* A discarded request keeps its turn, because a slow one would otherwise never complete. */
+void collecting_sweep(struct connection *connection) {
+    if (connection_state(connection) == CONNECTION_REMOTE_WAITING &&
+        connection->forwarder->attempt.discarded_bytes == 0 &&
+        connection->remote.arriving_bytes + connection->remote.operation_bytes == 0) {
+        collecting_yield(connection);
+    }
+}
+
 void collecting_end(struct connection *connection) {
     struct work_share *share = connection->forwarder->attempt.share;
-    work_budget_add_reply(connection, reply_bytes(&connection->reply));
+    const size_t output_bytes = connection_output_bytes(connection);
+    work_budget_add_reply(connection,
+                          output_bytes - SMALLER(output_bytes, connection->replies.unsent_bytes));
     work_budget_leave(connection->home->node, share);
     memory_free(share);
 }

@@ -25,6 +25,9 @@ void collecting_note(struct connection *connection);
 [[nodiscard]] bool collecting_hold(struct connection *connection);
 /* Gives up the turn, before a wait that may last as long as an outage. */
 void collecting_yield(struct connection *connection);
+/* The same for a long query that has no answer yet, because a shard may be building its index.
+ * Called about once a second. */
+void collecting_sweep(struct connection *connection);
 /* Ends the share of a request that has one. Its reply counts until it has been sent. */
 void collecting_end(struct connection *connection);
 

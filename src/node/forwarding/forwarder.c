@@ -107,6 +107,7 @@ void forwarder_free(struct connection *connection) {
 void forwarder_sweep(struct connection *connection) {
     struct forwarder *forwarder = connection->forwarder;
     ordering_meter_flush(connection);
+    collecting_sweep(connection);
     for (struct list *link = forwarder->inlets.next; link != &forwarder->inlets;) {
         struct inlet *inlet = LIST_ENTRY(link, struct inlet, link);
         link = link->next;

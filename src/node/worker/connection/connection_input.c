@@ -28,7 +28,8 @@ static void return_input(struct worker *worker, char *input) {
         worker->spares.inputs[worker->spares.inputs_count++] = input;
     } else {
         memory_free(input);
-        /* A buffer can also have grown to this size, without having been borrowed. */
+        /* The spare buffers stay counted, even if this one has grown to its size and was never
+         * borrowed. */
         if (atomic_load(&worker->spares.inputs_bytes) > SPARE_INPUTS_MAX * INPUT_BYTES) {
             atomic_fetch_sub(&worker->spares.inputs_bytes, INPUT_BYTES);
         }

@@ -2,7 +2,7 @@
  * covers their working memory and their unsent replies. Both are transit memory (transit.h), so
  * they cause no eviction and no OOM error.
  *
- *  1. A command never waits for its first WORK_BUDGET_FREE_BYTES.
+ *  1. A command that needs less than WORK_BUDGET_FREE_BYTES never waits.
  *  2. Beyond that, commands share WORK_BUDGET_BYTES. A command that does not fit waits for the
  *     turn, which is the right to exceed the budget. The turn is given in the order of arrival.
  *     Commands that hold keys have a turn of their own.

@@ -706,6 +706,7 @@ begin_long_read(struct worker *worker, struct connection *connection,
         long_reads_schedule(worker);
         reply_rewind(reply, mark);
         if (!is_dropped) {
+            buffer_shrink(&reply->buffer);
             worker->executor.environment.hits--; /* The next run counts the read's only key. */
             return hold_for(worker, HOLD_WORK_BUDGET);
         }

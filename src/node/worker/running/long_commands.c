@@ -11,11 +11,11 @@
 #include "node/worker/slots/long_copy.h"
 #include "node/worker/slots/long_restore.h"
 
+constexpr size_t SEARCH_STEP_BYTES = SEARCHING_STEP_WORK * SEARCH_COPIED_BYTES_PER_WORK;
 /* A run can allocate a slab of every size class, or the results of one step of a search.
  * transit_add() multiplies this. */
 constexpr size_t RUN_TRANSIT_BYTES =
-    LARGER(HEAP_SLACK_BYTES_MAX / TRANSIT_COPIES_MAX,
-           (size_t)SEARCHING_STEP_WORK *SEARCH_COPIED_BYTES_PER_WORK);
+    LARGER(HEAP_SLACK_BYTES_MAX / TRANSIT_COPIES_MAX, SEARCH_STEP_BYTES);
 constexpr int64_t WATCH_PERIOD_US = (int64_t)DELAY_CHECK_MS * US_PER_MS;
 
 const struct long_kind *long_commands_kind_of(const struct request *request) {
@@ -144,6 +144,7 @@ enum long_step long_commands_run(const struct long_kind *kind, struct long_call 
     struct long_command first = {.kind = kind};
     /* A long query takes its memory in the first run, so it waits before that. */
     if (earlier == nullptr && (first.expected_bytes = searching_query_bytes(run.request)) != 0) {
+        first.is_cancelable = (run.call->command->flags & COMMAND_WRITE) == 0;
         earlier = long_commands_keep(connection, &first);
     }
     if (earlier != nullptr) {

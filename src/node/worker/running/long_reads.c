@@ -1,5 +1,6 @@
 #include "node/worker/running/long_reads.h"
 
+#include "base/compare.h"
 #include "base/headroom.h"
 #include "base/io/clock.h"
 #include "core/store/open_reads.h"
@@ -115,7 +116,9 @@ static struct long_command *share_of(struct connection *connection) {
 bool long_reads_reserve(struct connection *connection, const struct long_read *read) {
     struct long_command *command = share_of(connection);
     if (read != nullptr) {
-        command->expected_bytes = long_read_expected_bytes(read);
+        /* Any read of the budget's size needs the turn, and a larger estimate may be far off. */
+        const size_t bytes = long_read_expected_bytes(read);
+        command->expected_bytes = SMALLER(bytes, WORK_BUDGET_BYTES);
     }
     return command->expected_bytes < WORK_BUDGET_FREE_BYTES ||
            work_budget_reserve(command->node, &command->share, command->expected_bytes);

@@ -391,6 +391,9 @@ __attribute__((always_inline)) static inline bool has_requests(struct worker *wo
                                                                struct connection *connection) {
     if (UNLIKELY(connection->is_gated || connection->quorum != NULL) &&
         connection->home == worker && (connection->is_gated || quorum_gate_is_full(connection))) {
+        if (connection->requests != NULL && connection->requests->long_command != NULL) {
+            long_commands_yield(connection);
+        }
         parking_park(worker, connection, HOLD_GATE);
         return false;
     }

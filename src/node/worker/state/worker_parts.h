@@ -184,8 +184,8 @@ struct worker_overflow {
 /* Buffers that connections borrow. Owner: connection_input, parsing. */
 struct worker_spares {
     size_t announced_bytes; /* allocated for large arguments that have not arrived yet */
-    /* All input buffers of the standard size, lent or spare. They do not count toward maxmemory,
-     * because every request that waits keeps one, however short it is. */
+    /* About the size of the standard input buffers, lent or spare. They do not count toward
+     * maxmemory, because every request that waits keeps one, however short it is. */
     atomic_size_t inputs_bytes;
     uint32_t inputs_count;
     uint32_t lists_count;
