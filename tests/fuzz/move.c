@@ -154,7 +154,7 @@ static void run_begin(struct run *run) {
     memset(run->taker.id, 'b', MAP_ID_BYTES);
     struct move_source_plan source = {
         .outlet = {&run->giver, hold, propose, do_nothing},
-        .data = {weigh, source_begin, next, do_nothing, source_progress, end},
+        .data = {weigh, source_begin, next, do_nothing, source_progress, nullptr, end},
         .dial = dial};
     struct move_target_plan target = {.outlet = {&run->taker, hold, propose, do_nothing},
                                       .data = {begin, take, do_nothing, target_progress, end}};

@@ -410,7 +410,7 @@ START_TEST(a_long_command_is_neither_idle_nor_an_outage) {
     EXPECT(scene.admins[0], "+OK", "CONFIG SET timeout 1");
     struct pollfd end = {.fd = idler->fd, .events = POLLIN};
     for (int i = 0; i < 22 || poll(&end, 1, 0) == 0; i++) {
-        server_sleep_ms(100);
+        server_sleep_ms(100); /* pacing */
         EXPECT(scene.admins[0], "+PONG", "PING");
         EXPECT(observer, "+PONG", "PING");
     }

@@ -241,17 +241,16 @@ static bool add_answer(struct search_merge *merge, struct span answer) {
     if (kind != expected_kind(merge) || (kind == PART_SUMS && !take_failure(merge, &answer))) {
         return false;
     }
+    if (merge->request == NULL || kind == PART_COUNTS) {
+        return search_part_add_counts(answer, merge->counts, merge->counts_length);
+    }
     /* A hit or a row can take more memory than it has bytes in the answer. */
-    if (merge->request != NULL &&
-        !headroom_fits(search_output_bytes(&merge->output) + 2 * answer.length)) {
+    if (!headroom_fits(search_output_bytes(&merge->output) + 2 * answer.length)) {
         buffer_append_string(&merge->error, LACKS_MEMORY);
         return false;
     }
-    if (kind == PART_HITS) {
-        return add_hits(merge, answer);
-    }
-    return kind == PART_ROWS ? pipeline_add_part(merge->request->pipeline, answer)
-                             : search_part_add_counts(answer, merge->counts, merge->counts_length);
+    return kind == PART_HITS ? add_hits(merge, answer)
+                             : pipeline_add_part(merge->request->pipeline, answer);
 }
 
 void search_merge_add(struct search_merge *merge, struct span answer) {
