@@ -191,7 +191,7 @@ struct state {
     const char *reply; /* ... by this part of its reply */
     const char *before;
     bool holds_writes;
-    bool forwards_searches; /* the node lacks slot 16383, so it redirects FT commands in MULTI */
+    bool forwards_searches;      /* FT commands need another node, so MULTI refuses them */
     const char *const *left_out; /* commands that would end the state, or wait for its end */
 };
 
@@ -639,7 +639,12 @@ START_TEST(nodes_between_which_a_slot_migrates) {
     redisReply *table = read_table(&nodes[0]);
     tell_with_id(&nodes[1], "CLUSTER SETSLOT " SLOT_OF_X " IMPORTING", &nodes[0]);
     tell_with_id(&nodes[0], "CLUSTER SETSLOT " SLOT_OF_X " MIGRATING", &nodes[1]);
-    prove_in_cluster(&nodes[0], table, (struct state){.probe = "GET x", .reply = "-ASK"});
+    prove_in_cluster(&nodes[0], table,
+                     (struct state){.probe = "GET x", .reply = "-ASK", .forwards_searches = true});
+    redisContext *searcher = server_connect(&nodes[0]);
+    EXPECT(searcher, "+OK", "MULTI");
+    EXPECT_PART(searcher, "-CROSSSLOT A search command", "FT.SEARCH i *");
+    redisFree(searcher);
     prove_in_cluster(
         &nodes[1], table,
         (struct state){.probe = "GET x", .reply = "-MOVED", .forwards_searches = true});
