@@ -69,7 +69,7 @@ union field_index {
     struct vector_column *vectors;
 };
 
-/* What the indexes of a store have in common. */
+/* State shared by all indexes of a store. */
 struct index_shared {
     struct list awake; /* the indexes that the next search_indexes_step() visits */
     uint64_t steps;    /* the calls of search_indexes_step() */

@@ -42,8 +42,8 @@ const struct entry *index_entry_of_row(const struct search_index *index, uint32_
 
 /* Returns the row of the place's key in any state, or ID_NONE. */
 uint32_t index_row_find(const struct search_index *index, const struct place *place);
-/* Queues the row of the place's key as MARKED. With ID_NONE, creates the row. It charges the
- * index itself. */
+/* Queues the row of the place's key as MARKED, and creates the row if id is ID_NONE. The function
+ * charges its allocations to the index, so the caller need not. */
 void index_row_mark(struct search_index *index, const struct place *place, uint32_t id);
 /* Ends a row that is not indexed, because its key is gone. It is freed, or queued as GONE. */
 void index_row_end(struct search_index *index, uint32_t id);

@@ -47,7 +47,7 @@ struct match_triggers {
 
 /* ---- choosing the triggers ---- */
 
-/* What is known about a node while the triggers are chosen. */
+/* Working state for one query node, used while the triggers are chosen. */
 struct choice {
     uint64_t weight; /* of its leaves */
     bool by_default;

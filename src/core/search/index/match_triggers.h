@@ -16,7 +16,7 @@
 
 #include "core/search/index/matcher_parts.h"
 
-/* Looking up a value of a row costs about as much as comparing it with leaves of this weight. */
+/* The leaf weight at which looking up a row's value costs as much as checking each leaf. */
 constexpr uint64_t MATCH_WIDE_WEIGHT_MIN = 48;
 
 /* Returns the cost of checking each leaf of a query, relative to that of a whole word. */

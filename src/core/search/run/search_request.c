@@ -313,7 +313,7 @@ struct dialect_suffix search_request_dialect_suffix(const char *command, const s
     struct search_request request = {};
     struct buffer error = BUFFER_EMPTY;
     struct options options = {.request = &request, .error = &error};
-    /* An incomplete option would take the suffix for its own arguments. */
+    /* Add the suffix only to valid options: an incomplete one would consume it as arguments. */
     const bool is_needed = parse_options(&options, &arguments) && !options.has_dialect;
     pipeline_free(request.pipeline);
     buffer_free(&error);

@@ -122,7 +122,7 @@ static bool open_negation(struct group_stack *stack) {
     const struct span unusable = top(stack)->unusable;
     const struct index_field *field;
     stack->parser.negations_count++;
-    /* In "@a:-x", the field has been looked up before its negation was known. */
+    /* Look the field up again: in "@a:-x", the first lookup preceded the negation. */
     return (unusable.length == 0 ||
             query_find_field(&stack->parser, unusable, INDEX_TEXT, &field)) &&
            open_group(stack, GROUP_NEGATION);

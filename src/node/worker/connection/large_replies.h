@@ -28,7 +28,7 @@ void large_replies_end_wait(const struct connection *connection);
  * stop. */
 bool large_replies_hold(struct worker *worker, const struct connection *connection,
                         const struct request *request);
-/* Whether the wait of rule 1 lasts. If so, schedules a tick. */
+/* Returns true, and schedules a tick, while the node waits for a large reply to be sent. */
 bool large_replies_are_awaited(struct worker *worker);
 
 #endif

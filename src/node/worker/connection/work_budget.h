@@ -42,8 +42,8 @@ void work_share_init(struct work_share *share, const struct connection *connecti
 /* Sets the size of a share, and returns whether its command may take more memory. If not, the
  * command must ask again after HOLD_WORK_BUDGET is woken, and at least every PARKING_CHECK_MS. */
 [[nodiscard]] bool work_budget_admit(struct node *node, struct work_share *share, size_t bytes);
-/* The same for a command that has no memory yet, and expects to need this much. Once admitted, it
- * does not wait again below that size. */
+/* Like work_budget_admit(), but reserves the bytes before the command has allocated them. Once
+ * admitted, the command does not wait again below that size. */
 [[nodiscard]] bool work_budget_reserve(struct node *node, struct work_share *share, size_t bytes);
 /* Sets the size of a share without a decision, and ends its reservation. */
 void work_budget_resize(struct node *node, struct work_share *share, size_t bytes);
@@ -61,8 +61,8 @@ static inline bool work_budget_is_tight(const struct node *node) {
 
 /* Counts the last `bytes` of the connection's output until they are sent. Ignores small replies. */
 void work_budget_add_reply(struct connection *connection, size_t bytes);
-/* The same for a command that has run at once. Such replies are too frequent to count before the
- * client's output has piled up. */
+/* Like work_budget_add_reply(), for a command that ran without pausing. These replies are frequent,
+ * so they are counted only when the client's output has accumulated. */
 static inline void work_budget_add_quick_reply(struct connection *connection, size_t bytes) {
     if (UNLIKELY(bytes >= WORK_BUDGET_REPLY_BYTES_MIN) &&
         connection_output_bytes(connection) >= WORK_BUDGET_FREE_BYTES) {

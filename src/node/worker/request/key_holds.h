@@ -35,7 +35,7 @@ struct key_hold {
     bool is_command; /* the holder is a long command, which awaits no other server */
 };
 
-/* Who holds the keys of a request. If there are several holders, the highest value applies. */
+/* The kind of operation that holds a request's keys. If several do, the highest value applies. */
 enum key_holder : uint8_t { KEY_HOLDER_NONE, KEY_HOLDER_COMMAND, KEY_HOLDER_TRANSFER };
 
 struct key_holds {

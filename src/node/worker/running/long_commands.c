@@ -120,7 +120,7 @@ static enum long_step run_and_account(const struct long_call *run) {
     return step;
 }
 
-/* What a run allocates is not published until the run ends, so it is declared in advance. */
+/* Reserves transit memory for a run, because its allocations are published only when it ends. */
 static enum long_step run_in_transit(const struct long_call *run) {
     struct worker *worker = run->worker;
     transit_add(worker->node, RUN_TRANSIT_BYTES);

@@ -281,7 +281,7 @@ static inline size_t long_reads_bytes(const struct connection *connection) {
     return connection->long_read == NULL ? 0 : long_read_bytes(connection->long_read);
 }
 
-/* Whether the next request is a long command that has run before, and has a state. */
+/* Returns true if the next request is a long command that paused and kept its state. */
 static inline bool long_command_has_begun(const struct connection *connection) {
     const struct long_command *command = connection->requests->long_command;
     return command != NULL && command->state != NULL;
