@@ -167,7 +167,9 @@ static bool parse_operand(struct parser *parser) {
     struct instruction instruction = {.opcode = OP_LITERAL};
     if (number_parse_double(word, &instruction.literal.number)) {
         instruction.literal.type = PROPERTY_NUMBER;
-    } else if (!span_is(word, "null")) {
+    } else if (span_is(word, "null")) {
+        instruction.literal.text = span_of_string("NULL");
+    } else {
         parser->at = start;
         return fail(parser);
     }
@@ -269,11 +271,19 @@ size_t expression_length(const struct expression *expression) {
 
 /* ---- evaluation ---- */
 
+static const struct property unknown = {.type = PROPERTY_NULL};
+
 static bool is_true(const struct property *value) {
-    return value->type == PROPERTY_NUMBER ? value->number != 0 : value->text.length != 0;
+    return value->type == PROPERTY_NUMBER ? value->number != 0
+                                          : value->type == PROPERTY_TEXT && value->text.length != 0;
 }
 
-/* Evaluates one of the six comparisons. */
+/* The literal has a text, which distinguishes it from a missing value. */
+static bool is_null_literal(const struct property *value) {
+    return value->type == PROPERTY_NULL && value->text.length != 0;
+}
+
+/* Evaluates one of the six comparisons. Only an equality may have a null operand. */
 static bool compare(enum opcode opcode, struct property left, struct property right) {
     double numbers[2];
     if (left.type != right.type && property_number(&left, &numbers[0]) &&
@@ -285,8 +295,7 @@ static bool compare(enum opcode opcode, struct property left, struct property ri
     if (opcode == OP_EQUAL || opcode == OP_UNEQUAL) {
         return (order == 0) == (opcode == OP_EQUAL);
     }
-    if (left.type != right.type || left.type == PROPERTY_NULL ||
-        isunordered(left.number, right.number)) {
+    if (left.type != right.type || isunordered(left.number, right.number)) {
         return false;
     }
     return order == 0 ? opcode == OP_AT_MOST || opcode == OP_AT_LEAST
@@ -311,26 +320,35 @@ static double calculate(enum opcode opcode, const double operands[2]) {
 }
 
 static struct property apply_binary(enum opcode opcode, const struct property operands[2]) {
+    const bool has_null = operands[0].type == PROPERTY_NULL || operands[1].type == PROPERTY_NULL;
     if (opcode == OP_OR || opcode == OP_AND) {
-        const int true_count = is_true(&operands[0]) + is_true(&operands[1]);
-        return property_of_number(true_count >= (opcode == OP_OR ? 1 : 2));
+        const bool decisive = opcode == OP_OR; /* One such operand decides the result. */
+        for (size_t i = 0; i < 2; i++) {
+            if (operands[i].type != PROPERTY_NULL && is_true(&operands[i]) == decisive) {
+                return property_of_number(decisive);
+            }
+        }
+        return has_null ? unknown : property_of_number(!decisive);
     }
     if (opcode <= OP_GREATER) {
-        return property_of_number(compare(opcode, operands[0], operands[1]));
+        const bool tests_null = opcode <= OP_UNEQUAL &&
+                                (is_null_literal(&operands[0]) || is_null_literal(&operands[1]));
+        return has_null && !tests_null
+                   ? unknown
+                   : property_of_number(compare(opcode, operands[0], operands[1]));
     }
     double numbers[2];
     return property_number(&operands[0], &numbers[0]) && property_number(&operands[1], &numbers[1])
                ? property_of_number(calculate(opcode, numbers))
-               : (struct property){.type = PROPERTY_NULL};
+               : unknown;
 }
 
 static struct property apply_unary(enum opcode opcode, const struct property *operand) {
     double number;
     if (opcode == OP_NOT) {
-        return property_of_number(!is_true(operand));
+        return operand->type == PROPERTY_NULL ? unknown : property_of_number(!is_true(operand));
     }
-    return property_number(operand, &number) ? property_of_number(-number)
-                                             : (struct property){.type = PROPERTY_NULL};
+    return property_number(operand, &number) ? property_of_number(-number) : unknown;
 }
 
 bool expression_accepts(const struct expression *expression, const struct property *row) {

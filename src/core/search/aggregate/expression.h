@@ -3,7 +3,9 @@
  * Operands are numbers, quoted strings, NULL, @names and exists(@name). The operators, from the
  * lowest precedence to the highest, are:  ||  &&  !  == != < <= > >=  + -  * / %  ^  unary minus.
  * A text that spells a number is compared with a number as that number. Arithmetic on other values
- * gives null, and an ordering comparison with null is false.
+ * gives null. As in SQL, a condition on a missing value is unknown, which is null too, and so is
+ * its negation. A row passes only if the result is true. Only exists() and a test for equality with
+ * the literal NULL can tell that a value is missing.
  */
 #ifndef TARN_SEARCH_EXPRESSION_H
 #define TARN_SEARCH_EXPRESSION_H

@@ -163,7 +163,7 @@ START_TEST(the_steps_together_have_a_size_limit) {
 }
 END_TEST
 
-START_TEST(filters_follow_the_precedence_of_operators) {
+START_TEST(filters_follow_precedence_and_skip_missing_values) {
     static const struct {
         const char *expression;
         int matches;
@@ -171,12 +171,21 @@ START_TEST(filters_follow_the_precedence_of_operators) {
         {"@color=='red'&&@price<2||@price==7", 2},
         {"@color=='red'&&(@price<2||@price==7)", 1},
         {"!exists(@color)", 1},
-        {"@color!=\"r\\ed\"", 3},
+        {"@color!=\"r\\ed\"", 2},
         {"@color<'z'", 5},
         {"@price-1*2==2^2^0", 2},
         {"-@price<=-7e+0", 2},
         {"@price=='4.0'", 2},
         {"@color+1>0", 0},
+        /* One row has no color, and its price is 7. */
+        {"!(@color=='red')", 2},
+        {"!@color", 0},
+        {"!(@color=='green'||@price>7)", 4},
+        {"!(@color=='green'&&@price>7)", 6},
+        {"@color!='red'&&@price==7", 0},
+        {"@color==NULL", 1},
+        {"NULL!=@color", 5},
+        {"!(@color<NULL)||NULL", 0},
     };
     for (size_t i = 0; i < UNIT_COUNT(rows); i++) {
         char steps[128];
@@ -259,7 +268,7 @@ int main(void) {
         nearest_neighbors_come_first_without_sortby,
         a_sortable_field_has_its_sort_text_until_it_is_loaded,
         the_steps_together_have_a_size_limit,
-        filters_follow_the_precedence_of_operators,
+        filters_follow_precedence_and_skip_missing_values,
         an_error_names_its_cause,
         shards_give_the_result_of_one_server,
     };
