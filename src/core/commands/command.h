@@ -76,6 +76,9 @@ enum command_rule {
     RULE_SEARCHES = 1 << 27,        /* FT.SEARCH: uses keys that no argument names, in steps */
 };
 
+/* The commands whose replies are under the work budget. */
+constexpr unsigned RULES_LONG_REPLY = RULE_READS_LONG | RULE_SEARCHES;
+
 /* ACL categories beyond those that follow from flags and group. */
 enum command_category {
     CATEGORY_KEYSPACE = 1 << 0,

@@ -18,7 +18,6 @@ constexpr size_t SMALL_ANSWERS_BYTES = WORK_BUDGET_FREE_BYTES / 2;
 /* Whether the next request is a long read, a search, or EXEC with one of them, and is sent on its
  * own or as a fanout. The connection of a resolver has no requests. */
 static bool is_long(const struct connection *connection) {
-    constexpr unsigned rules = RULE_READS_LONG | RULE_SEARCHES;
     const struct request_list *list = connection->requests;
     if (list == nullptr || list->next == list->count ||
         list->items[list->next].command == nullptr ||
@@ -26,8 +25,9 @@ static bool is_long(const struct connection *connection) {
         return false;
     }
     const struct command *command = connection_next_request(connection)->command->command;
-    return transaction_is_exec(connection, command) ? transaction_has_rule(connection, rules)
-                                                    : (command->rules & rules) != 0;
+    return transaction_is_exec(connection, command)
+               ? transaction_has_rule(connection, RULES_LONG_REPLY)
+               : (command->rules & RULES_LONG_REPLY) != 0;
 }
 
 /* Gives the next request a share, unless it has one. */
@@ -135,7 +135,7 @@ void collecting_yield(struct connection *connection) {
     }
 }
 
-/* A discarded request keeps its turn, because a slow one would otherwise never complete. */
+/* Leaves the turn to a discarded request, because a slow one could otherwise never complete. */
 void collecting_sweep(struct connection *connection) {
     if (connection_state(connection) == CONNECTION_REMOTE_WAITING &&
         connection->forwarder->attempt.discarded_bytes == 0 &&

@@ -14,11 +14,6 @@
 /* A reply below this fraction of the awaited one adds too little memory to wait. */
 #define COMPARABLE_PART 4
 
-/* Whether work_budget.h paces the command instead. */
-static bool has_work_budget(const struct command *command) {
-    return (command->rules & (RULE_READS_LONG | RULE_SEARCHES)) != 0;
-}
-
 /* A tunnel's client is paced like a direct one, because its replies are built here. */
 static bool is_paced(const struct connection *connection) {
     return overflow_applies_to(connection) ||
@@ -51,7 +46,7 @@ void large_replies_note(const struct connection *connection, const struct queued
     struct node *node = connection->home->node;
     const size_t bytes = reply_own_bytes(&connection->reply);
     if (node->store_options->maxmemory == 0 || bytes < OVERFLOW_CLIENT_BYTES_MIN ||
-        !is_paced(connection) || has_work_budget(command->command->command)) {
+        !is_paced(connection) || (command->command->command->rules & RULES_LONG_REPLY) != 0) {
         return;
     }
     struct large_replies *state = &node->counters.large_replies;
@@ -88,10 +83,9 @@ static bool may_be_large(const struct connection *connection, const struct reque
     if (connection_in_multi(connection)) {
         return (command->rules & RULE_RUNS_QUEUE) != 0 &&
                (connection->transaction->commands_count > FEW_ITEMS_MAX ||
-                transaction_has_rule(connection,
-                                     RULE_READS_LONG | RULE_SEARCHES | RULE_RUNS_SCRIPT));
+                transaction_has_rule(connection, RULES_LONG_REPLY | RULE_RUNS_SCRIPT));
     }
-    return !has_work_budget(command) &&
+    return (command->rules & RULES_LONG_REPLY) == 0 &&
            ((command->flags & COMMAND_FAST) == 0 || request->args_count > FEW_ITEMS_MAX);
 }
 

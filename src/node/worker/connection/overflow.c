@@ -355,13 +355,14 @@ void overflow_review(struct worker *worker, bool has_grown) {
             worker_ask_chores(worker);
         }
     }
-    const uint64_t excess = excess_of(node);
-    worker->overflow.is_on = excess > 0 || excess_over(node, used_bytes_of(node), URGENT_PART) > 0;
-    const enum removal_means means = excess_over(node, used_bytes_of(node), 1) > 0
-                                         ? means_against_excess(worker)
-                                         : REMOVAL_BY_EVICTING;
+    const uint64_t used_bytes = used_bytes_of(node);
+    const uint64_t counted_excess = excess_over(node, used_bytes, 1);
+    const uint64_t unsent_excess = work_budget_unsent_excess(node);
+    worker->overflow.is_on = unsent_excess > 0 || excess_over(node, used_bytes, URGENT_PART) > 0;
+    const enum removal_means means =
+        counted_excess > 0 ? means_against_excess(worker) : REMOVAL_BY_EVICTING;
     const bool only_readers = means == REMOVAL_BY_EVICTING;
-    const uint64_t bytes = only_readers ? work_budget_unsent_excess(node) : excess;
+    const uint64_t bytes = LARGER(only_readers ? 0 : counted_excess, unsent_excess);
     if (bytes > 0) {
         disconnect(worker, means, only_readers, bytes);
     } else {

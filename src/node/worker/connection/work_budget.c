@@ -22,7 +22,7 @@ void work_budget_init(struct work_budget *budget) {
     }
 }
 
-/* Buffers have spare capacity, and a share is updated only after each step of its command. */
+/* Doubles the sum, because buffers have spare capacity, and a share lags one step behind. */
 uint64_t work_budget_bound(const struct node *node) {
     const struct work_budget *budget = &node->work_budget;
     /* A reply is added before its share leaves, so this order misses neither. */
@@ -157,8 +157,8 @@ static void resize(struct work_budget *budget, struct work_share *share, size_t 
     share->size_bytes = bytes;
 }
 
-/* Returns whether a queued share gets its turn now. With `may_overtake`, the
- * earlier shares may be waiting for readers. */
+/* Gives a free turn to the first share in its queue, and returns whether this share got it. With
+ * `may_overtake`, any share can take it, so that none waits behind those that await readers. */
 static bool take_turn(struct work_budget *budget, struct work_share *share, bool may_overtake) {
     const bool is_next = may_overtake || budget->waiting[share->turn].next == &share->link;
     if (!is_next || budget->holders[share->turn] != nullptr) {

@@ -3,9 +3,9 @@
  * they cause no eviction and no OOM error.
  *
  *  1. A command that needs less than WORK_BUDGET_FREE_BYTES never waits.
- *  2. Beyond that, commands share WORK_BUDGET_BYTES. A command that does not fit waits for the
- *     turn, which is the right to exceed the budget. The turn is given in the order of arrival.
- *     Commands that hold keys have a turn of their own.
+ *  2. Beyond that, commands share half of WORK_BUDGET_BYTES, and the rest is left for replies. A
+ *     command that does not fit waits for the turn, which is the right to exceed the budget. The
+ *     turn is given in the order of arrival. Commands that hold keys have a turn of their own.
  *  3. A command gives the turn up while it awaits an index or another node. An entry node has a
  *     third turn for replies that it collects. No shard needs that turn to answer, so two entry
  *     nodes cannot block each other.

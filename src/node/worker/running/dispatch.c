@@ -884,11 +884,9 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     if (UNLIKELY(route->kind == ROUTE_IN_STEPS)) {
         return run_in_steps(worker, connection, &command);
     }
-    if (UNLIKELY((row->rules & (RULE_RESTORES | RULE_COPIES_VALUE | RULE_SEARCHES)) != 0)) {
-        const struct long_kind *kind = long_commands_kind_of(request);
-        if (kind != NULL) {
-            return run_long(worker, connection, &command, kind);
-        }
+    const struct long_kind *kind = long_commands_kind_of(request);
+    if (UNLIKELY(kind != NULL)) {
+        return run_long(worker, connection, &command, kind);
     }
     run(worker, connection, &command, request);
     return DISPATCH_DONE;

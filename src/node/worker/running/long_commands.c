@@ -36,6 +36,7 @@ struct long_command *long_commands_keep(struct connection *connection,
     struct long_command *command = memory_alloc(sizeof(*command));
     *command = *first;
     command->node = connection->home->node;
+    command->home = connection->home;
     command->watched_us = clock_monotonic_us();
     work_share_init(&command->share, connection, command->kind->turn);
     long_commands_put(connection->requests, command);
@@ -141,11 +142,11 @@ static bool is_admitted(struct long_command *command) {
 enum long_step long_commands_run(const struct long_kind *kind, struct long_call run) {
     struct connection *connection = run.connection;
     struct long_command *earlier = connection->requests->long_command;
-    struct long_command first = {.kind = kind};
-    /* A long query takes its memory in the first run, so it waits before that. */
-    if (earlier == nullptr && (first.expected_bytes = searching_query_bytes(run.request)) != 0) {
-        first.is_cancelable = (run.call->command->flags & COMMAND_WRITE) == 0;
-        earlier = long_commands_keep(connection, &first);
+    struct long_command first = {.kind = kind,
+                                 .is_cancelable = (run.call->command->flags & COMMAND_WRITE) == 0};
+    if (earlier == nullptr && kind->estimate_bytes != nullptr) {
+        first.expected_bytes = kind->estimate_bytes(run.request);
+        earlier = first.expected_bytes != 0 ? long_commands_keep(connection, &first) : nullptr;
     }
     if (earlier != nullptr) {
         ASSERT(earlier->kind == kind);

@@ -6,7 +6,7 @@
  *     slow log and MONITOR see one command, with the time of all runs.
  *  3. The client is not idle meanwhile. A request that waits for the command's keys is not in an
  *     outage, and its blocking timeout has not begun (delays.h).
- *  4. The command completes even if its client disconnects, unless it is cancelable. It then ends
+ *  4. The command completes even if its client disconnects, unless it only reads. It then ends
  *     with an error, and the client's later requests still run.
  *
  * Thread: the worker that has the connection.

@@ -96,18 +96,13 @@ static const struct blocking_kind kind = {
 
 /* ---- the share of the work budget ---- */
 
-/* The state of a read's long command is its home worker, which needs no release. */
-static void drop_nothing(void *) {
-}
-
-static const struct long_kind share_kind = {.drop = drop_nothing, .turn = WORK_TURN_RUN};
+static const struct long_kind share_kind = {.turn = WORK_TURN_RUN};
 
 /* Returns the long command that has the share of the connection's read. */
 static struct long_command *share_of(struct connection *connection) {
     struct long_command *command = connection->requests->long_command;
     if (command == nullptr) {
-        command = long_commands_keep(
-            connection, &(struct long_command){.kind = &share_kind, .state = connection->home});
+        command = long_commands_keep(connection, &(struct long_command){.kind = &share_kind});
         command->share.has_large_reply = true;
     }
     return command;
@@ -126,8 +121,8 @@ bool long_reads_reserve(struct connection *connection, const struct long_read *r
 
 /* The waker's functions. Their context is that long command. */
 static void wake(void *context) {
-    const struct worker *home = ((const struct long_command *)context)->state;
-    loop_wake(home->loop);
+    const struct long_command *command = context;
+    loop_wake(command->home->loop);
 }
 
 static bool admit(void *context, size_t bytes) {

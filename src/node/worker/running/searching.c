@@ -197,7 +197,6 @@ static enum long_step pause_search(const struct searching *searching, const stru
     command->size_bytes = host->state_bytes;
     command->reply_bytes = host->reply_bytes;
     command->next_stores = host->next_stores;
-    command->is_cancelable = (run->call->command->flags & COMMAND_WRITE) == 0;
     if (notes_may_be_due(run->worker)) { /* FT.DROPINDEX DD is noted with its first step. */
         notes_end_command(run->worker, run->connection, run->request, 0);
     }
@@ -257,5 +256,8 @@ static const char *find_timeout(struct long_command *command) {
                : nullptr;
 }
 
-const struct long_kind searching_kind = {
-    .run = run_search, .drop = drop, .find_error = find_timeout, .turn = WORK_TURN_RUN};
+const struct long_kind searching_kind = {.run = run_search,
+                                         .drop = drop,
+                                         .estimate_bytes = searching_query_bytes,
+                                         .find_error = find_timeout,
+                                         .turn = WORK_TURN_RUN};

@@ -1,8 +1,8 @@
 /* Searching: the commands with RULE_SEARCHES as long commands (state/long_command.h). Each run gets
  * a host (core/search/run/search_host.h).
  *
- * A search that only reads is cancelable. Its TIMEOUT runs from its first step, and stands still
- * while an index is brought up to date.
+ * A search's TIMEOUT runs from its first step, and excludes the time in which an index is brought
+ * up to date.
  *
  * Thread: the worker that runs the request.
  */

@@ -231,7 +231,7 @@ static void exec_command(struct session *session) {
         connection->replies.exec_commands = transaction->commands_count;
         const size_t bytes_before = reply_own_bytes(session->reply);
         run_checked(session, transaction);
-        if (transaction_has_rule(connection, RULE_READS_LONG | RULE_SEARCHES)) {
+        if (transaction_has_rule(connection, RULES_LONG_REPLY)) {
             work_budget_add_quick_reply(connection, reply_own_bytes(session->reply) - bytes_before);
         }
     }

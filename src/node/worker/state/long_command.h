@@ -41,8 +41,9 @@ struct long_kind {
     enum long_step (*run)(const struct long_call *run);
     /* Frees the state of a command that gets no last run. Any thread, without a store. */
     void (*drop)(void *state);
-    /* Returns the error that ends the command instead of its next run, or nullptr. The function may
-     * be nullptr, too. */
+    /* Optional. Returns the memory that the first run must reserve, or 0. */
+    size_t (*estimate_bytes)(const struct queued_command *request);
+    /* Optional. Returns the error that ends the command instead of its next run, or nullptr. */
     const char *(*find_error)(struct long_command *command);
     enum work_turn turn;
 };
@@ -56,13 +57,14 @@ struct long_command {
     size_t size_bytes;     /* the working memory */
     uint64_t next_stores;  /* the stores that the next run needs, as bits; 0: the usual ones */
     size_t expected_bytes; /* to be reserved before the command begins, or 0 */
-    bool is_cancelable;    /* the command ends early if its client disconnects */
 
     /* Set by running/long_commands.c. */
     struct node *node;
+    struct worker *home; /* of the connection */
     struct work_share share;
     int64_t ran_us;     /* the duration of the runs so far */
     int64_t watched_us; /* monotonic: when the home worker last looked at the socket */
+    bool is_cancelable; /* the command ends early if its client disconnects */
     bool is_canceled;
 };
 
