@@ -209,9 +209,11 @@ static void send_row(const struct scene *scene, redisContext *client, int number
     }
 }
 
-/* Reads the replies of clients 0, 1, ... at the same time, up to that of a final PING. */
-static void expect_replies(redisContext *const *clients, int count) {
+/* Reads the replies of clients 0, 1, ... at the same time, up to that of a final PING. With
+ * `table`, checks that they suit the commands of its rows. */
+static void read_up_to_ping(redisContext *const *clients, int count, const struct row *table) {
     static const char end[] = "+PONG\r\n";
+    static const struct row pipeline = {.command = "a pipeline", .trait = READS};
     struct pollfd sockets[ROWS * CLIENTS_PER_ROW];
     size_t received[ROWS * CLIENTS_PER_ROW] = {};
     char tails[ROWS * CLIENTS_PER_ROW][sizeof(end)] = {};
@@ -223,7 +225,7 @@ static void expect_replies(redisContext *const *clients, int count) {
         ck_assert_int_gt(poll(sockets, (nfds_t)count, SERVER_PATIENCE_SECONDS * 1000), 0);
         for (int i = 0; i < count; i++) {
             static char bytes[sizeof(end) + (size_t)256 * 1024];
-            const struct row *row = &rows[i % ROWS];
+            const struct row *row = table != nullptr ? &table[i % ROWS] : &pipeline;
             char *fresh = bytes + sizeof(end) - 1;
             if (sockets[i].revents == 0) {
                 continue;
@@ -285,12 +287,13 @@ static long long fill_up(redisContext *admin) {
     return bytes;
 }
 
-/* The manual's bound is 1.15 times maxmemory, 32 MiB, and the work budget. */
-static void expect_within_bound(const struct scene *scene, const long long *limits) {
+/* The manual's bound is 1.15 times maxmemory, 32 MiB, and the work budget. Each client with a
+ * pipeline adds 64 KiB and a smaller reply. */
+static void expect_within_bound(const struct scene *scene, const long long *limits, int pipelines) {
     for (size_t i = 0; i < scene->count; i++) {
         const struct server *node = &scene->nodes[i];
         ck_assert_int_eq(info(scene->admins[i], "evicted_keys"), 0);
-        const long long bound = limits[i] * 115 / 100 + 32 * MIB + 32 * MIB;
+        const long long bound = limits[i] * 115 / 100 + 32 * MIB + 32 * MIB + pipelines * MIB / 8;
         const long long peak = status_bytes(node, "VmHWM:") - status_bytes(node, "RssFile:");
         ck_assert_msg(server_is_sanitized() || peak <= bound, "node %zu: %lld MiB of %lld", i,
                       peak / MIB, bound / MIB);
@@ -329,8 +332,8 @@ START_TEST(a_crowd_evicts_nothing_and_stays_within_the_bound) {
     server_sleep_ms(300); /* Nobody reads, so the unsent replies use up the budget. */
     EXPECT(other, "[]", "KEYS nothing*");
     EXPECT(other, "[:10000]", "FT.SEARCH docs * LIMIT 0 0");
-    expect_replies(crowd, count);
-    expect_within_bound(&scene, limits);
+    read_up_to_ping(crowd, count, rows);
+    expect_within_bound(&scene, limits, 0);
     for (int i = 0; i < count; i++) {
         redisFree(crowd[i]);
     }
@@ -342,7 +345,7 @@ END_TEST
 /* The replies of the table fit in the kernel's socket buffers, so they never pile up at the entry
  * node. These have 8 MB each. */
 START_TEST(unread_replies_stay_within_the_bound) {
-    constexpr int count = 15; /* The first rows are reads, so expect_replies() suits them. */
+    constexpr int count = 15; /* The first rows are reads, so the table suits them. */
     struct scene scene = scene_start(_i, 0);
     run_script(scene.owner,
                "for i = 1, ARGV[1] do redis.call('RPUSH', '{a}wide', ('w'):rep(4000)) end", 2000);
@@ -357,8 +360,8 @@ START_TEST(unread_replies_stay_within_the_bound) {
         client_send(crowd[i], "LRANGE {a}wide 0 -1");
     }
     server_sleep_ms(500);
-    expect_replies(crowd, count);
-    expect_within_bound(&scene, limits);
+    read_up_to_ping(crowd, count, rows);
+    expect_within_bound(&scene, limits, 0);
     for (int i = 0; i < count; i++) {
         redisFree(crowd[i]);
     }
@@ -366,7 +369,83 @@ START_TEST(unread_replies_stay_within_the_bound) {
 }
 END_TEST
 
+/* Each reply is too small to pause its command, but a pipeline has more than a socket can hold.
+ * Every other client also writes, which keeps its tunnel from being paused. */
+START_TEST(unread_pipelines_stay_within_the_bound) {
+    constexpr int count = 120;
+    constexpr int depth = 120;
+    struct scene scene = scene_start(_i, 0);
+    long long limits[2];
+    for (size_t i = 0; i < scene.count; i++) {
+        limits[i] = fill_up(scene.admins[i]);
+    }
+    struct buffer pipelines[2] = {};
+    for (int i = 0; i < depth; i++) {
+        buffer_append_string(&pipelines[0], "LRANGE {a}list 0 499\r\n");
+        buffer_append_string(&pipelines[1], "LRANGE {a}list 0 499\r\nINCR {a}writes\r\n");
+    }
+    /* A single server does not pace the clients that it may not disconnect. */
+    const bool stay = scene.count > 1;
+    redisContext *crowd[count];
+    for (int i = 0; i < count; i++) {
+        const struct buffer *pipeline = &pipelines[i % 2];
+        crowd[i] = scene_connect(&scene);
+        setsockopt(crowd[i]->fd, SOL_SOCKET, SO_RCVBUF, &(int){64 * 1024}, sizeof(int));
+        EXPECT(crowd[i], "+OK", stay ? "CLIENT NO-EVICT ON" : "CLIENT NO-EVICT OFF");
+        ck_assert(write(crowd[i]->fd, pipeline->bytes, pipeline->length) ==
+                  (ssize_t)pipeline->length);
+    }
+    for (long long before = -1, hits = 0; hits != before; hits = info(scene.owner, "keyspace_hits")) {
+        before = hits;
+        server_sleep_ms(300); /* pacing, until all sockets are full */
+    }
+    redisContext *other = scene_connect(&scene);
+    EXPECT(other, "[]", "KEYS nothing*");
+    if (stay) {
+        char writes[16];
+        read_up_to_ping(crowd, count, nullptr);
+        snprintf(writes, sizeof(writes), "%d", count / 2 * depth);
+        EXPECT(other, writes, "GET {a}writes");
+    }
+    expect_within_bound(&scene, limits, count);
+    for (int i = 0; i < count; i++) {
+        redisFree(crowd[i]);
+    }
+    buffer_free(&pipelines[0]);
+    buffer_free(&pipelines[1]);
+    redisFree(other);
+    scene_stop(&scene);
+}
+END_TEST
+
 /* ---- timeouts, clients that leave, and waiters ---- */
+
+/* The list is too large to share the budget, so its paused read has the turn. The parsed query
+ * needs the turn too, before its first run. */
+START_TEST(a_search_times_out_while_it_waits_for_memory) {
+    struct scene scene = scene_start(_i, 0);
+    run_script(scene.owner,
+               "for i = 1, ARGV[1] do redis.call('RPUSH', '{a}wide', ('w'):rep(4000)) end", 5000);
+    ask_all(&scene, "DEBUG PAUSE-LONG-READS 1");
+    redisContext *reader = scene_connect(&scene);
+    EXPECT(reader, "+OK", "CLIENT SETNAME client1");
+    client_send(reader, "LRANGE {a}wide 0 -1");
+    await_begun(&scene, 1);
+    redisContext *searcher = scene_connect(&scene);
+    struct buffer query = BUFFER_EMPTY;
+    buffer_format(&query, "*%*s", 500000, "");
+    redisReply *reply =
+        redisCommand(searcher, "FT.SEARCH docs %b TIMEOUT 20", query.bytes, query.length);
+    ck_assert_int_eq(reply->type, REDIS_REPLY_ERROR);
+    ck_assert_str_eq(reply->str, "SEARCH_TIMEOUT Timeout limit was reached");
+    freeReplyObject(reply);
+    buffer_free(&query);
+    ask_all(&scene, "DEBUG PAUSE-LONG-READS 0");
+    redisFree(searcher);
+    redisFree(reader);
+    scene_stop(&scene);
+}
+END_TEST
 
 static bool holds_target(int number) {
     const enum trait trait = rows[number % ROWS].trait;
@@ -426,7 +505,7 @@ START_TEST(a_long_command_is_neither_idle_nor_an_outage) {
     }
 
     ask_all(&scene, "DEBUG PAUSE-LONG-READS 0");
-    expect_replies(stayers, ROWS);
+    read_up_to_ping(stayers, ROWS, rows);
     for (int i = 0; i < ROWS; i++) {
         const char *wanted = holds_target(i) ? ":2" : ":1";
         eventually_msg((send_numbered(observer, "EXISTS {a}after-own# {a}after-other#", i),
@@ -456,6 +535,9 @@ int main(void) {
                         UNIT_COUNT(layouts));
     tcase_add_loop_test(tcase, unread_replies_stay_within_the_bound, first, UNIT_COUNT(layouts));
     tcase_add_loop_test(tcase, a_long_command_is_neither_idle_nor_an_outage, first,
+                        UNIT_COUNT(layouts));
+    tcase_add_loop_test(tcase, unread_pipelines_stay_within_the_bound, first, UNIT_COUNT(layouts));
+    tcase_add_loop_test(tcase, a_search_times_out_while_it_waits_for_memory, first,
                         UNIT_COUNT(layouts));
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

@@ -6,6 +6,7 @@
 #include "node/worker/connection/connection_control.h"
 #include "node/worker/connection/connection_input.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/state/connection_state.h"
 
 /* Whether client-output-buffer-limit disconnects the client if its output keeps growing. */
@@ -16,12 +17,17 @@ static bool has_limit(const struct connection *connection) {
     return limit->hard_bytes != 0 || limit->soft_bytes != 0;
 }
 
+/* Whether the client has too much unread output. */
+static bool has_backlog(const struct connection *connection) {
+    return (connection_output_bytes(connection) > BACKPRESSURE_OUTPUT_BYTES &&
+            !has_limit(connection)) ||
+           work_budget_paces(connection);
+}
+
 /* Whether the client must read some of its output before it gets more. */
 static bool is_behind(const struct connection *connection) {
     const struct backpressure *state = &connection->forwarder->backpressure;
-    return state->has_large_replies && !state->is_lifted &&
-           connection_output_bytes(connection) > BACKPRESSURE_OUTPUT_BYTES &&
-           !has_limit(connection);
+    return state->has_large_replies && !state->is_lifted && has_backlog(connection);
 }
 
 /* Whether the connection waits for replies in tunnels that may be paused. */
@@ -52,7 +58,7 @@ bool backpressure_hold(struct connection *connection) {
 
 void backpressure_update(struct connection *connection) {
     struct backpressure *state = &connection->forwarder->backpressure;
-    state->is_lifted &= connection_output_bytes(connection) > BACKPRESSURE_OUTPUT_BYTES;
+    state->is_lifted = state->is_lifted && has_backlog(connection);
     const bool is_pausable = may_pause(connection);
     const bool is_held = (is_pausable || state->holds_request) && is_behind(connection);
     LIST_FOR_EACH(link, &connection->forwarder->inlets) {

@@ -1,13 +1,15 @@
 /* Backpressure: keeps forwarded replies from piling up on the entry node. A client is behind while
- * more than BACKPRESSURE_OUTPUT_BYTES wait in its output. Its tunnels are then paused, and it sends
- * no further request to another node. So the entry node holds that output, one more reply, and what
- * was already in the links. Other clients of the same links are not delayed.
+ * more than BACKPRESSURE_OUTPUT_BYTES wait in its output, or while the work budget paces it. Its
+ * tunnels are then paused, and it sends no further request to another node. So the entry node holds
+ * that output, one more reply, and what was already in the links. Other clients of the same links
+ * are not delayed.
  *
  * A client is not held back in these cases:
  *  - Its replies are small. Buffering its requests would save nothing.
  *  - It keeps sending. Many libraries write a whole pipeline before they read, and would deadlock.
  *    Up to BACKPRESSURE_INPUT_BYTES are buffered first.
- *  - client-output-buffer-limit applies, and disconnects it as in Redis.
+ *  - client-output-buffer-limit applies, and disconnects it as in Redis. The work budget
+ *    paces such a client nevertheless.
  *
  * Tunnels that carry invalidations or events are never paused, nor are those of a cross-shard
  * transaction, which holds slot locks. A flight is paused only after its last write is answered, so
@@ -22,7 +24,7 @@
 
 #define BACKPRESSURE_OUTPUT_BYTES ((size_t)1024 * 1024)
 #define BACKPRESSURE_INPUT_BYTES ((size_t)4 * 1024 * 1024)
-/* Replies are small if fewer bytes than this arrive together. */
+/* Replies are small if a flight brings fewer bytes than this. */
 #define BACKPRESSURE_REPLY_BYTES_MIN ((size_t)512)
 
 /* A member of the forwarder. */

@@ -1,7 +1,9 @@
 #include "node/forwarding/collecting.h"
 
 #include "base/compare.h"
+#include "base/io/clock.h"
 #include "base/memory.h"
+#include "core/search/run/search_host.h"
 #include "node/forwarding/fanout.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/connection/connection_output.h"
@@ -108,9 +110,20 @@ void collecting_review(struct connection *connection) {
 }
 
 void collecting_note(struct connection *connection) {
-    work_budget_resize(connection->home->node, share_of(connection),
-                       SMALL_ANSWERS_BYTES + connection->remote.operation_bytes +
-                           query_bytes(connection));
+    work_budget_grow(connection->home->node, share_of(connection),
+                     SMALL_ANSWERS_BYTES + connection->remote.operation_bytes +
+                         query_bytes(connection));
+}
+
+/* Whether the next request is a search that has waited for the budget beyond its TIMEOUT. */
+static bool has_timed_out(struct connection *connection) {
+    struct attempt *attempt = &connection->forwarder->attempt;
+    const int64_t now_us = clock_monotonic_us();
+    const struct queued_command command =
+        request_command(connection, connection_next_request(connection));
+    attempt->held_since_us = attempt->held_since_us != 0 ? attempt->held_since_us : now_us;
+    return search_has_timed_out(searching_preview(connection->home->node, &command).timeout_ms,
+                                now_us - attempt->held_since_us);
 }
 
 bool collecting_hold(struct connection *connection) {
@@ -122,6 +135,10 @@ bool collecting_hold(struct connection *connection) {
     }
     if (work_budget_reserve(connection->home->node, share_of(connection), bytes)) {
         return false;
+    }
+    if (has_timed_out(connection)) {
+        forwarder_refuse(connection, SEARCH_TIMEOUT_ERROR, false);
+        return true;
     }
     parking_park(connection->home, connection, HOLD_WORK_BUDGET);
     connection_mark_output(connection);
@@ -139,16 +156,14 @@ void collecting_yield(struct connection *connection) {
 void collecting_sweep(struct connection *connection) {
     if (connection_state(connection) == CONNECTION_REMOTE_WAITING &&
         connection->forwarder->attempt.discarded_bytes == 0 &&
-        connection->remote.arriving_bytes + connection->remote.operation_bytes == 0) {
+        connection->remote.arriving_bytes == 0) {
         collecting_yield(connection);
     }
 }
 
 void collecting_end(struct connection *connection) {
     struct work_share *share = connection->forwarder->attempt.share;
-    const size_t output_bytes = connection_output_bytes(connection);
-    work_budget_add_reply(connection,
-                          output_bytes - SMALLER(output_bytes, connection->replies.unsent_bytes));
+    work_budget_add_output(connection);
     work_budget_leave(connection->home->node, share);
     memory_free(share);
 }

@@ -21,11 +21,11 @@ void collecting_review(struct connection *connection);
 /* Accounts for the memory that a search keeps between its rounds: remote_client.operation_bytes. */
 void collecting_note(struct connection *connection);
 /* Reserves memory for a departing search, or a request that has been discarded. Returns whether the
- * connection has to wait for it. */
+ * connection has to wait for it, or its TIMEOUT has ended that wait. */
 [[nodiscard]] bool collecting_hold(struct connection *connection);
 /* Gives up the turn, before a wait that may last as long as an outage. */
 void collecting_yield(struct connection *connection);
-/* The same for a long query that has no answer yet, because a shard may be building its index.
+/* The same while no reply is arriving, because a shard may be building its index.
  * Called about once a second. */
 void collecting_sweep(struct connection *connection);
 /* Ends the share of a request that has one. Its reply counts until it has been sent. */

@@ -22,7 +22,6 @@
 #include "base/memory.h"
 #include "core/cluster/map/search_layout.h"
 #include "core/search/run/search_merge.h"
-#include "core/search/run/search_request.h"
 #include "core/store/features.h"
 #include "node/forwarding/catalog_words.h"
 #include "node/forwarding/collecting.h"
@@ -30,6 +29,7 @@
 #include "node/forwarding/turn_words.h"
 #include "node/worker/admission/search_reach.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/running/searching.h"
 
 #define IS_UNSETTLED                                                                               \
     "TRYAGAIN The request cannot complete, because slots keep migrating or a shard has not "       \
@@ -122,13 +122,12 @@ static void end_with_error(struct fanout *fanout, const char *error) {
 static struct search_merge *merge_new(const struct node *node,
                                       const struct queued_command *command) {
     const char *name = command->command->full_name;
-    const struct dialect_suffix suffix = search_request_dialect_suffix(
-        name, command->args, command->args_count, node->store_options);
+    const struct search_preview preview = searching_preview(node, command);
     struct buffer args = BUFFER_EMPTY;
     buffer_append(&args, command->args, command->args_count * sizeof(struct span));
-    buffer_append(&args, suffix.args, suffix.count * sizeof(struct span));
+    buffer_append(&args, preview.suffix, preview.suffix_count * sizeof(struct span));
     struct search_merge *merge =
-        search_merge_new(name, (void *)args.bytes, command->args_count + suffix.count);
+        search_merge_new(name, (void *)args.bytes, command->args_count + preview.suffix_count);
     buffer_free(&args);
     if (atomic_load(&node->features.agreed) >= FEATURES_SEARCH) {
         search_merge_allow_pages(merge);

@@ -587,7 +587,7 @@ static uint32_t count_stretch(const struct inlet *inlet, uint16_t shard, bool is
 static void add_stretch(struct inlet *inlet, uint32_t count) {
     const struct connection *connection = inlet->connection;
     const struct request *requests = next_request(connection);
-    if (count > WINDOW_REQUESTS_MIN) {
+    if (window_needs_budget(connection, count) && inlet->to->mux.has_budgets) {
         inlet_add_budget(inlet, window_reply_bytes(connection));
     }
     for (uint32_t i = 0; i < count; i++) {

@@ -37,6 +37,7 @@ struct attempt {
     struct outage outage;
     struct work_share *share;    /* of a long reply, or NULL: collecting.h */
     size_t discarded_bytes;      /* the estimated size of that reply if it did not fit, or 0 */
+    int64_t held_since_us;       /* monotonic: when it first waited for the work budget, or 0 */
     enum flight_refusal refusal; /* of the last try that did not lack a script */
     bool needs_scripts;          /* a node has lacked a script, so each try brings the texts */
     bool needs_pins;             /* a read over shards has seen a key change */
@@ -57,6 +58,7 @@ struct forwarder {
     uint32_t window_size;            /* in requests: window.h */
     bool has_window_share;           /* the client is sending a long pipeline */
     bool is_window_full;             /* that pipeline probably continues after the current window */
+    bool had_small_window;           /* the replies of its last window needed no budget */
     struct inlet *blocked_at;        /* the next request waits there, as BLPOP does; or NULL */
     bool is_unblocked;               /* CLIENT UNBLOCK has asked for the end of that wait */
     int64_t due_ms;                  /* monotonic: the end of a pause */

@@ -1,9 +1,9 @@
 #include "node/forwarding/inlet.h"
 
+#include "base/compare.h"
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
-#include "core/search/run/search_request.h"
 #include "node/forwarding/collecting.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/outlet.h"
@@ -13,6 +13,7 @@
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
+#include "node/worker/running/searching.h"
 #include "node/worker/state/overload.h"
 
 /* Room for putting flights together that a worker keeps. */
@@ -52,7 +53,14 @@ void inlet_publish(struct inlet *inlet) {
     buffer_free(&inlet->messages);
 }
 
+static void set_has_budget(struct inlet *inlet, bool has_budget) {
+    inlet->connection->home->forwarding->budgets_count +=
+        (uint32_t)(has_budget - inlet->has_budget);
+    inlet->has_budget = has_budget;
+}
+
 void inlet_free(struct inlet *inlet) {
+    set_has_budget(inlet, false);
     inlet_publish(inlet);
     if (inlet->tunnel.mux != NULL) {
         mux_close(&inlet->tunnel, MUX_CLOSE);
@@ -170,24 +178,23 @@ void inlet_add_budget(struct inlet *inlet, size_t bytes) {
     ASSERT(inlet->to->mux.has_budgets);
     reply_bulk_integer(inlet_add_word(inlet, TUNNEL_BUDGET, 1), (int64_t)bytes);
     inlet->needs_go = true;
+    set_has_budget(inlet, true);
 }
 
 /* Appends a command in the form of a request. Large arguments are not copied. */
 static void add_command(struct inlet *inlet, const struct queued_command *command) {
     struct reply *requests = requests_of(inlet);
-    struct dialect_suffix suffix = {};
+    struct search_preview preview = {};
     if (command->command != nullptr &&
         UNLIKELY((command->command->command->rules & RULE_SEARCHES) != 0)) {
-        suffix = search_request_dialect_suffix(command->command->full_name, command->args,
-                                               command->args_count,
-                                               inlet->connection->home->node->store_options);
+        preview = searching_preview(inlet->connection->home->node, command);
     }
-    reply_array(requests, command->args_count + suffix.count);
+    reply_array(requests, command->args_count + preview.suffix_count);
     for (uint32_t i = 0; i < command->args_count; i++) {
         inlet_add_argument(requests, command, i);
     }
-    for (uint32_t i = 0; i < suffix.count; i++) {
-        reply_bulk(requests, suffix.args[i]);
+    for (uint32_t i = 0; i < preview.suffix_count; i++) {
+        reply_bulk(requests, preview.suffix[i]);
     }
 }
 
@@ -290,6 +297,7 @@ static void land(struct inlet *inlet) {
         note_delay(inlet);
     }
     inlet->used_ms = worker->steady_ms;
+    set_has_budget(inlet, false);
     inlet->needs_go |= inlet->flight.refusal != FLIGHT_NOT_REFUSED;
     if (UNLIKELY(inlet->sent_us != 0)) {
         figures->timed++;
@@ -366,8 +374,8 @@ static bool has_many_small_replies(const struct inlet *inlet) {
 static void account(struct inlet *inlet, size_t length) {
     struct connection *connection = inlet->connection;
     struct remote_client *remote = &connection->remote;
-    const bool is_large =
-        length + inlet->arriving_bytes + remote->operation_bytes >= BACKPRESSURE_REPLY_BYTES_MIN;
+    const size_t flight_bytes = LARGER(length + inlet->arriving_bytes, inlet->result.reply_bytes);
+    const bool is_large = flight_bytes + remote->operation_bytes >= BACKPRESSURE_REPLY_BYTES_MIN;
     connection->forwarder->backpressure.has_large_replies =
         is_large && !has_many_small_replies(inlet);
     if (LIKELY(!is_large && inlet->reader.collected == NULL && inlet->arriving_bytes == 0 &&

@@ -1,8 +1,10 @@
 #include "node/forwarding/window.h"
 
+#include "base/compare.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/running/look_ahead.h"
 #include "node/worker/running/parsing.h"
 #include "node/worker/state/connection_state.h"
@@ -14,6 +16,8 @@
 #define MAXMEMORY_DIVISOR 128
 #define CLIENT_MEMORY_DIVISOR 32
 #define OUTPUT_LIMIT_DIVISOR 4
+/* The reply budgets of a node's windows divide this among them. */
+constexpr size_t WINDOWS_REPLY_BYTES = WORK_BUDGET_BYTES / 8;
 
 static_assert(REQUESTS_MAX <= WINDOW_REQUESTS_MIN, "an ordinary list needs no reply budget");
 
@@ -85,17 +89,40 @@ void window_release(struct connection *connection) {
     }
 }
 
+bool window_needs_budget(const struct connection *connection, uint32_t count) {
+    const struct node *node = connection->home->node;
+    return count > WINDOW_REQUESTS_MIN ||
+           (count > 1 && node->store_options->maxmemory != 0 &&
+            (!connection->forwarder->had_small_window || work_budget_is_tight(node)));
+}
+
+/* Returns the part of the work budget that one more window may use for its replies. */
+static size_t work_budget_part(const struct worker *worker) {
+    const struct node *node = worker->node;
+    if (node->store_options->maxmemory == 0) {
+        return SIZE_MAX;
+    }
+    const size_t count = ((size_t)worker->forwarding->budgets_count + 1) * node->worker_count;
+    const size_t bytes = work_budget_is_tight(node) ? 0 : WINDOWS_REPLY_BYTES / count;
+    return LARGER(bytes, WORK_BUDGET_FREE_BYTES);
+}
+
 size_t window_reply_bytes(const struct connection *connection) {
     const struct node *node = connection->home->node;
     const struct client_output_limit *limit =
         &node->options->client_output_buffer_limit[connection_class(connection)];
     size_t bytes = within(WINDOW_REPLY_BYTES, worker_bytes_max(node), 1);
+    bytes = within(bytes, work_budget_part(connection->home), 1);
     bytes = within(bytes, (uint64_t)limit->hard_bytes, OUTPUT_LIMIT_DIVISOR);
     return within(bytes, (uint64_t)limit->soft_bytes, OUTPUT_LIMIT_DIVISOR);
 }
 
 void window_adapt(struct connection *connection, const struct window_result *result) {
     uint32_t *size = &connection->forwarder->window_size;
+    if (result->sent > 1) {
+        connection->forwarder->had_small_window =
+            result->answered == result->sent && result->reply_bytes < WORK_BUDGET_FREE_BYTES;
+    }
     if (UNLIKELY(*size < WINDOW_REQUESTS_MAX || result->sent >= WINDOW_REQUESTS_MIN)) {
         *size = window_size_after(*size, result, window_reply_bytes(connection));
     }

@@ -8,7 +8,9 @@
  *  2. The lists of a worker share a limit on memory, and a limit on parsing per tick. Beyond these
  *     limits, clients proceed with the requests that are already parsed.
  *  3. The size of replies is unknown in advance. A window of more than WINDOW_REQUESTS_MIN requests
- *     therefore has a reply budget, which the owners enforce: inlet_add_budget().
+ *     therefore has a reply budget, which the owners enforce: inlet_add_budget(). With maxmemory,
+ *     so has a shorter one, unless the client's last window had few bytes of replies. The budgets
+ *     then shrink as more windows are in flight, so that the replies stay within the work budget.
  *  4. The clients with long pipelines divide WINDOW_WORKER_REQUESTS among them. This keeps the
  *     queues short in which the requests of other clients wait.
  *
@@ -33,6 +35,8 @@
  * at the end of the window. The caller counts up from the next request. The connection must be in
  * CONNECTION_SENDING. A call invalidates pointers to requests and arguments, but not indexes. */
 struct request *window_request(struct connection *connection, uint32_t index);
+/* Whether a window of `count` requests needs a reply budget. */
+bool window_needs_budget(const struct connection *connection, uint32_t count);
 /* Returns the reply budget of the client's windows. */
 size_t window_reply_bytes(const struct connection *connection);
 /* Adjusts the size of the client's next window. */

@@ -9,6 +9,7 @@
 #include "node/forwarding/replica_reads.h"
 #include "node/worker/admission/pin_waits.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/work_budget.h"
 #include "node/worker/running/dispatch.h"
 #include "node/worker/state/deadlines.h"
 
@@ -135,6 +136,15 @@ void optimistic_read_begin(struct worker *worker, struct connection *connection)
     reads->before.is_set = true;
 }
 
+/* Returns the size above which a read runs alone. Only then can the entry node keep a long reply
+ * within its work budget. */
+static size_t reply_bytes_max(const struct node *node, const struct request *request) {
+    return (request->command->command->rules & RULES_LONG_REPLY) != 0 &&
+                   node->store_options->maxmemory != 0
+               ? WORK_BUDGET_FREE_BYTES
+               : OPTIMISTIC_REPLY_BYTES_MAX;
+}
+
 void optimistic_read_end(struct worker *worker, struct connection *connection,
                          struct reply_mark mark) {
     struct optimistic_reads *reads = connection->outlet->reads;
@@ -155,7 +165,8 @@ void optimistic_read_end(struct worker *worker, struct connection *connection,
         is_usable = defer_counts(&worker->executor, reads, text, counts);
     }
     if (LIKELY(is_usable && !reply->is_cut &&
-               reply_bytes(reply) - reads->before.reply_bytes <= OPTIMISTIC_REPLY_BYTES_MAX &&
+               reply_bytes(reply) - reads->before.reply_bytes <=
+                   reply_bytes_max(worker->node, request) &&
                add_keys(worker, connection, request))) {
         reads->answered_count++;
     } else {

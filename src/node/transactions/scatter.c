@@ -307,7 +307,7 @@ static void send_leg(struct connection *connection, struct leg *leg, uint32_t sh
     inlet_begin(inlet, &listener,
                 leg->route.mode | (scatter->is_bulk ? TUNNEL_BULK : 0U) |
                     (scatter->logged_from_us != 0 ? TUNNEL_UNLOGGED : 0U));
-    if (scatter->round.sent > WINDOW_REQUESTS_MIN) {
+    if (window_needs_budget(connection, scatter->round.sent) && inlet->to->mux.has_budgets) {
         inlet_add_budget(
             inlet, (size_t)((uint64_t)window_reply_bytes(connection) * leg->count / shares_count));
     }

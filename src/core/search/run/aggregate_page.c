@@ -25,7 +25,7 @@ bool aggregate_page_plan(struct search_request *request) {
     }
     bool saves_texts = false;
     for (uint32_t i = 0; i < request->selectors_count && !saves_texts; i++) {
-        /* A hash may have to be opened for a number's spelling, which no rank needs. */
+        /* A hash's number counts as a text, because its spelling may come from the document. */
         saves_texts =
             (selects_text(&request->selectors[i]) && !pipeline_ranks_by(request->pipeline, i)) ||
             (request->selectors[i].kind == SELECT_NUMBER && !request->definition->is_on_json);

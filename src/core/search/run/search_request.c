@@ -297,13 +297,13 @@ static bool parse_options(struct options *options, const struct search_arguments
     return true;
 }
 
-struct dialect_suffix search_request_dialect_suffix(const char *command, const struct span *args,
-                                                    uint32_t args_count,
-                                                    const struct store_options *settings) {
+struct search_preview search_request_preview(const char *command, const struct span *args,
+                                             uint32_t args_count,
+                                             const struct store_options *settings) {
     static const char digits[SEARCH_DIALECT_MAX + 2] = "01234";
     const bool is_aggregate = strcmp(command, "ft.aggregate") == 0;
     if ((!is_aggregate && strcmp(command, "ft.search") != 0) || args_count < OPTIONS_AT) {
-        return (struct dialect_suffix){};
+        return (struct search_preview){};
     }
     const struct search_arguments arguments = {
         .kind = is_aggregate ? SEARCH_AGGREGATE : SEARCH_DOCUMENTS,
@@ -313,13 +313,16 @@ struct dialect_suffix search_request_dialect_suffix(const char *command, const s
     struct search_request request = {};
     struct buffer error = BUFFER_EMPTY;
     struct options options = {.request = &request, .error = &error};
-    /* Add the suffix only to valid options: an incomplete one would consume it as arguments. */
-    const bool is_needed = parse_options(&options, &arguments) && !options.has_dialect;
+    const bool is_valid = parse_options(&options, &arguments);
     pipeline_free(request.pipeline);
     buffer_free(&error);
-    return (struct dialect_suffix){
-        .args = {span_of_string("DIALECT"), span_of(&digits[options.source.dialect], 1)},
-        .count = is_needed ? 2 : 0};
+    if (!is_valid) {
+        return (struct search_preview){}; /* An incomplete option would consume the suffix. */
+    }
+    return (struct search_preview){
+        .timeout_ms = request.timeout_ms,
+        .suffix = {span_of_string("DIALECT"), span_of(&digits[options.source.dialect], 1)},
+        .suffix_count = options.has_dialect ? 0 : 2};
 }
 
 /* ---- selectors ---- */

@@ -79,16 +79,18 @@ struct search_request *search_request_parse(const struct search_arguments *argum
                                             struct buffer *error);
 void search_request_free(struct search_request *request);
 
-/* The arguments that an entry node appends to a search, so that all nodes use its dialect. */
-struct dialect_suffix {
-    struct span args[2];
-    uint32_t count; /* 0 if the search has DIALECT, or if its options are invalid */
+/* The options of a search that are needed without its index. All zero if they are invalid. */
+struct search_preview {
+    uint64_t timeout_ms;
+    /* The arguments that an entry node appends, so that all nodes use its dialect. */
+    struct span suffix[2];
+    uint32_t suffix_count; /* 0 if the search has DIALECT */
 };
 
 /* `command` is the full name of any command, and `args` begin with its name. */
-struct dialect_suffix search_request_dialect_suffix(const char *command, const struct span *args,
-                                                    uint32_t args_count,
-                                                    const struct store_options *settings);
+struct search_preview search_request_preview(const char *command, const struct span *args,
+                                             uint32_t args_count,
+                                             const struct store_options *settings);
 
 static inline bool search_request_is_knn(const struct search_request *request) {
     return request->query->vector.kind == VECTOR_CLAUSE_KNN;

@@ -28,8 +28,8 @@ static void return_input(struct worker *worker, char *input) {
         worker->spares.inputs[worker->spares.inputs_count++] = input;
     } else {
         memory_free(input);
-        /* The spare buffers stay counted, even if this one has grown to its size and was never
-         * borrowed. */
+        /* Never go below the size of the pool: a buffer that has grown to INPUT_BYTES was never
+         * added. */
         if (atomic_load(&worker->spares.inputs_bytes) > SPARE_INPUTS_MAX * INPUT_BYTES) {
             atomic_fetch_sub(&worker->spares.inputs_bytes, INPUT_BYTES);
         }

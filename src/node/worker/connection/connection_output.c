@@ -196,7 +196,7 @@ static void output_finished(struct connection *connection) {
     connection_pieces_free(connection);
     reply_clear(&connection->reply);
     if (UNLIKELY(connection->replies.unsent_bytes != 0)) {
-        buffer_free(&connection->reply.buffer); /* It would count toward maxmemory from now on. */
+        buffer_free(&connection->reply.buffer); /* A spare buffer counts toward maxmemory. */
     }
     forget_sent(connection);
     update_budget(connection, 0);

@@ -100,6 +100,11 @@ static bool is_subject(const struct connection *connection) {
     return !connection->is_away && overflow_applies_to(connection);
 }
 
+/* Returns the memory from which on a client can be held, or disconnected for a stall. */
+static size_t client_bytes_min(const struct connection *connection) {
+    return work_budget_paces(connection) ? WORK_BUDGET_FREE_BYTES : OVERFLOW_CLIENT_BYTES_MIN;
+}
+
 /* ---- holding ---- */
 
 /* Buffers the input of a held client, because many libraries send a whole pipeline before they
@@ -134,7 +139,7 @@ static void review_sender(struct worker *worker) {
         const struct connection *connection = LIST_ENTRY(link, struct connection, link);
         if (connection->id == worker->overflow.sender_id &&
             (connection->is_away ||
-             connection_output_bytes(connection) >= OVERFLOW_CLIENT_BYTES_MIN)) {
+             connection_output_bytes(connection) >= client_bytes_min(connection))) {
             return;
         }
     }
@@ -143,11 +148,15 @@ static void review_sender(struct worker *worker) {
 
 /* The output of a gather, and output that forwarding holds, leaves only after the next request. */
 bool overflow_holds(struct worker *worker, struct connection *connection) {
-    if (connection->home != worker || !is_subject(connection) ||
-        connection->gather.store_count != 0 || connection->remote.holds_output) {
+    if (connection->home != worker || connection->is_away || connection->gather.store_count != 0 ||
+        connection->remote.holds_output) {
         return false;
     }
-    if (connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN ||
+    if (!overflow_applies_to(connection)) {
+        /* An entry node sends a whole flight at once, so a tunnel needs no input buffered. */
+        return connection->face == FACE_TUNNEL && work_budget_paces(connection);
+    }
+    if (connection_output_bytes(connection) < client_bytes_min(connection) ||
         excess_of(worker->node) == 0) {
         worker->overflow.sender_id =
             worker->overflow.sender_id == connection->id ? 0 : worker->overflow.sender_id;
@@ -210,12 +219,12 @@ static bool has_stalled(const struct connection *connection) {
 static enum fault fault_of(const struct connection *connection, size_t bytes,
                            enum removal_means means) {
     const enum connection_state state = connection_state(connection);
-    const bool is_large = bytes >= OVERFLOW_CLIENT_BYTES_MIN;
+    const bool is_large = bytes >= client_bytes_min(connection);
     const bool is_sending =
         (connection->input.large != NULL || connection->input.length > connection->input.parsed ||
          connection_in_multi(connection)) &&
         (state == CONNECTION_IDLE || state == CONNECTION_READABLE) &&
-        connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN;
+        connection_output_bytes(connection) < client_bytes_min(connection);
     const bool is_awaited =
         !connection->watch.is_writable || (is_sending && state == CONNECTION_IDLE);
     if (is_large && is_awaited && has_stalled(connection)) {

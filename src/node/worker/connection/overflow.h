@@ -23,8 +23,8 @@
  * their turn. The sender's replies exceed the bound like a single large reply.
  *
  * A client that only sends requests and keeps reading its replies stays connected. Connections
- * with CLIENT NO-EVICT, tunnels, and connections whose buffers are outside the overflow are left
- * alone.
+ * with CLIENT NO-EVICT, and connections whose buffers are outside the overflow, are left alone. A
+ * tunnel is only held, and only for the work budget.
  *
  * Thread: the worker's, unless a function says otherwise.
  */
@@ -36,7 +36,8 @@
 /* The allowance is this fraction of maxmemory or of the data, plus a constant. */
 #define OVERFLOW_ALLOWANCE_PART 20
 #define OVERFLOW_ALLOWANCE_BYTES ((uint64_t)8 * 1024 * 1024)
-/* A client with less memory is not held, nor disconnected unless it falls behind its pushes. */
+/* A client with less memory is not held, nor disconnected unless it falls behind its pushes. The
+ * work budget has a lower threshold. */
 #define OVERFLOW_CLIENT_BYTES_MIN ((size_t)256 * 1024)
 /* A client has stalled once the server has waited this long for it to read or send. */
 #define OVERFLOW_STALL_MS 2000

@@ -138,7 +138,7 @@ void work_share_init(struct work_share *share, const struct connection *connecti
                      enum work_turn turn) {
     *share = (struct work_share){
         .turn = turn,
-        .ignores_readers = connection->replies.unsent_bytes >= OVERFLOW_CLIENT_BYTES_MIN,
+        .ignores_readers = connection->replies.unsent_bytes >= WORK_BUDGET_FREE_BYTES,
     };
     list_init(&share->link);
 }
@@ -192,8 +192,7 @@ static bool decide(struct node *node, struct work_share *share) {
     return is_admitted;
 }
 
-/* Ends a decision. A share that has left the queue without the turn may have kept another one from
- * taking it. */
+/* Unlocks, and wakes the waiters if the share has left the queue while the turn is free. */
 static bool end_decision(struct node *node, const struct work_share *share, bool was_waiting,
                          bool is_admitted) {
     unlock(node, was_waiting && is_admitted && node->work_budget.holders[share->turn] == nullptr);
@@ -226,6 +225,12 @@ void work_budget_resize(struct node *node, struct work_share *share, size_t byte
     mutex_lock(&node->work_budget.mutex);
     share->reserved_bytes = 0;
     resize(&node->work_budget, share, bytes);
+    unlock(node, false);
+}
+
+void work_budget_grow(struct node *node, struct work_share *share, size_t bytes) {
+    mutex_lock(&node->work_budget.mutex);
+    resize(&node->work_budget, share, LARGER(bytes, share->reserved_bytes));
     unlock(node, false);
 }
 

@@ -9,10 +9,11 @@
  *  3. A command gives the turn up while it awaits an index or another node. An entry node has a
  *     third turn for replies that it collects. No shard needs that turn to answer, so two entry
  *     nodes cannot block each other.
- *  4. Unsent replies count as far as they do not fit below maxmemory. While those of several
- *     clients exceed the budget, commands with large replies wait for them to read. overflow.h
- *     disconnects clients that have stalled. If the readers still make too little progress, one
- *     more command proceeds.
+ *  4. Unsent replies count as far as they do not fit below maxmemory. So do all replies that an
+ *     entry node has received. While they exceed the budget, a pipeline or tunnel with more than
+ *     the free bytes of them waits for its reader. While those of several clients do, commands with
+ *     large replies wait, and others may overtake them. overflow.h disconnects clients that have
+ *     stalled. If the readers still make too little progress, one more command proceeds.
  *
  * Thread: any worker. The functions for a connection run on the worker that has it.
  */
@@ -47,7 +48,9 @@ void work_share_init(struct work_share *share, const struct connection *connecti
 [[nodiscard]] bool work_budget_reserve(struct node *node, struct work_share *share, size_t bytes);
 /* Sets the size of a share without a decision, and ends its reservation. */
 void work_budget_resize(struct node *node, struct work_share *share, size_t bytes);
-/* Gives up the turn or the place in its queue, and a reservation that has not been used. */
+/* The same, but a reservation remains. */
+void work_budget_grow(struct node *node, struct work_share *share, size_t bytes);
+/* Gives up the turn or the place in its queue. A share with a reservation becomes empty. */
 void work_budget_yield(struct node *node, struct work_share *share);
 /* Ends a share. Its memory must have been freed, or passed to work_budget_add_reply(). */
 void work_budget_leave(struct node *node, struct work_share *share);
@@ -61,12 +64,19 @@ static inline bool work_budget_is_tight(const struct node *node) {
 
 /* Counts the last `bytes` of the connection's output until they are sent. Ignores small replies. */
 void work_budget_add_reply(struct connection *connection, size_t bytes);
-/* Like work_budget_add_reply(), for a command that ran without pausing. These replies are frequent,
- * so they are counted only when the client's output has accumulated. */
+/* The same for a read that took one run, or for EXEC. These replies are frequent, so they are
+ * counted only once the client's output has reached WORK_BUDGET_FREE_BYTES. */
 static inline void work_budget_add_quick_reply(struct connection *connection, size_t bytes) {
     if (UNLIKELY(bytes >= WORK_BUDGET_REPLY_BYTES_MIN) &&
         connection_output_bytes(connection) >= WORK_BUDGET_FREE_BYTES) {
         work_budget_add_reply(connection, bytes);
+    }
+}
+/* Counts all of the connection's output, once that has reached WORK_BUDGET_FREE_BYTES. */
+static inline void work_budget_add_output(struct connection *connection) {
+    const size_t bytes = connection_output_bytes(connection);
+    if (UNLIKELY(bytes >= WORK_BUDGET_FREE_BYTES) && bytes > connection->replies.unsent_bytes) {
+        work_budget_add_reply(connection, bytes - connection->replies.unsent_bytes);
     }
 }
 /* Notes a write of `sent_bytes` to a connection with such replies. Its output now takes
@@ -74,5 +84,11 @@ static inline void work_budget_add_quick_reply(struct connection *connection, si
 void work_budget_note_write(struct connection *connection, size_t sent_bytes, size_t left_bytes);
 /* Returns by how much the unsent replies exceed the budget. */
 uint64_t work_budget_unsent_excess(const struct node *node);
+/* Whether the connection's reader must catch up before it gets more replies: rule 4. */
+static inline bool work_budget_paces(const struct connection *connection) {
+    return UNLIKELY(connection->replies.unsent_bytes != 0) &&
+           connection_output_bytes(connection) >= WORK_BUDGET_FREE_BYTES &&
+           work_budget_unsent_excess(connection->home->node) > 0;
+}
 
 #endif

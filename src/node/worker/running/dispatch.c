@@ -911,6 +911,7 @@ void dispatch_end_reply(struct worker *worker, struct connection *connection,
                         struct reply_mark mark) {
     if (connection->face != FACE_TUNNEL) {
         client_counts_add_request(connection, mark);
+        work_budget_add_output(connection);
     }
     end_reply(worker, connection, mark);
 }

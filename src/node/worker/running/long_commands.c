@@ -3,6 +3,7 @@
 #include "base/compare.h"
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "core/search/run/search_host.h"
 #include "core/search/run/search_output.h"
 #include "node/worker/connection/transit.h"
 #include "node/worker/connection/work_budget.h"
@@ -90,11 +91,13 @@ static bool is_measured(const struct node *node) {
 }
 
 /* Returns the error that ends a command instead of its next run, or nullptr. */
-static const char *find_error(struct long_command *command) {
+static const char *find_error(const struct long_command *command) {
     if (command->is_canceled) {
         return "ERR The search was canceled because the client has closed the connection";
     }
-    return command->kind->find_error == nullptr ? nullptr : command->kind->find_error(command);
+    const int64_t used_us = long_timeout_used_us(&command->timeout, clock_monotonic_us());
+    return search_has_timed_out(command->timeout.limit_ms, used_us) ? SEARCH_TIMEOUT_ERROR
+                                                                    : nullptr;
 }
 
 /* Runs the command, and accounts for the memory that the run has left. */
@@ -144,12 +147,14 @@ enum long_step long_commands_run(const struct long_kind *kind, struct long_call 
     struct long_command *earlier = connection->requests->long_command;
     struct long_command first = {.kind = kind,
                                  .is_cancelable = (run.call->command->flags & COMMAND_WRITE) == 0};
-    if (earlier == nullptr && kind->estimate_bytes != nullptr) {
-        first.expected_bytes = kind->estimate_bytes(run.request);
+    run.command = &first;
+    if (earlier == nullptr && kind->prepare != nullptr) {
+        kind->prepare(&run);
         earlier = first.expected_bytes != 0 ? long_commands_keep(connection, &first) : nullptr;
     }
     if (earlier != nullptr) {
         ASSERT(earlier->kind == kind);
+        run.command = earlier;
         if (connection->home == run.worker && !connection->is_away) {
             long_commands_watch_client(connection);
         }
@@ -164,6 +169,5 @@ enum long_step long_commands_run(const struct long_kind *kind, struct long_call 
             return LONG_AWAITS_BUDGET;
         }
     }
-    run.command = earlier != nullptr ? earlier : &first;
     return is_measured(run.worker->node) ? run_in_transit(&run) : run_and_account(&run);
 }

@@ -4,6 +4,7 @@
 #include "base/io/clock.h"
 #include "core/access/permit.h"
 #include "core/search/run/search_host.h"
+#include "core/search/run/search_merge.h"
 #include "core/search/run/search_output.h"
 #include "core/search/syntax/syntax_error.h"
 #include "node/worker/access/permission.h"
@@ -30,16 +31,10 @@ struct searching {
     int64_t began_us;               /* monotonic */
 };
 
-/* The state between runs. */
+/* The state between runs: two fields of the host. */
 struct long_search {
-    /* These are fields of the host. */
     void *state;
     void (*release)(void *state);
-    uint64_t timeout_ms;
-
-    /* The time that counts toward TIMEOUT. */
-    int64_t timed_us; /* before the last run */
-    int64_t since_us; /* monotonic: the start of that run; 0: the run has waited for an index */
 };
 
 /* ---- the host's functions ---- */
@@ -118,6 +113,12 @@ void searching_limit_filling(struct worker *worker) {
 
 /* ---- runs ---- */
 
+struct search_preview searching_preview(const struct node *node,
+                                        const struct queued_command *request) {
+    return search_request_preview(request->command->full_name, request->args, request->args_count,
+                                  node->store_options);
+}
+
 size_t searching_query_bytes(const struct queued_command *request) {
     constexpr size_t bytes_per_character = 40; /* for a list of short tags */
     const bool has_query =
@@ -175,9 +176,17 @@ void searching_run_at_once(const struct long_call *run) {
     ASSERT(has_ended);
 }
 
-/* Returns the time that counts toward TIMEOUT. */
-static int64_t timed_us_at(const struct long_search *search, int64_t now_us) {
-    return search->timed_us + (search->since_us == 0 ? 0 : now_us - search->since_us);
+/* A long query takes its memory in the first run, so it reserves that. The wait counts as time. */
+static void prepare(const struct long_call *run) {
+    struct long_command *command = run->command;
+    command->expected_bytes = searching_query_bytes(run->request);
+    if (command->expected_bytes != 0) {
+        struct queued_command request = *run->request;
+        request.args_count -= search_is_part(request.args, request.args_count) ? 2 : 0;
+        command->timeout = (struct long_timeout){
+            .limit_ms = searching_preview(run->worker->node, &request).timeout_ms,
+            .since_us = clock_monotonic_us()};
+    }
 }
 
 /* Keeps the state after an unfinished run, and arranges the next one. */
@@ -185,12 +194,11 @@ static enum long_step pause_search(const struct searching *searching, const stru
     const struct search_host *host = &searching->host;
     struct long_command *command = run->command;
     struct long_search *search =
-        command->state != nullptr ? command->state : memory_alloc_zeroed(sizeof(*search));
-    *search = (struct long_search){
-        .state = host->state,
-        .release = host->release,
-        .timeout_ms = host->timeout_ms,
-        .timed_us = timed_us_at(search, searching->began_us),
+        command->state != nullptr ? command->state : memory_alloc(sizeof(*search));
+    *search = (struct long_search){.state = host->state, .release = host->release};
+    command->timeout = (struct long_timeout){
+        .limit_ms = host->timeout_ms,
+        .before_us = long_timeout_used_us(&command->timeout, searching->began_us),
         .since_us = host->is_settling ? 0 : searching->began_us,
     };
     command->state = search;
@@ -248,16 +256,5 @@ static void drop(void *state) {
     memory_free(search);
 }
 
-static const char *find_timeout(struct long_command *command) {
-    const struct long_search *search = command->state;
-    return search != nullptr && search_has_timed_out(search->timeout_ms,
-                                                     timed_us_at(search, clock_monotonic_us()))
-               ? SEARCH_TIMEOUT_ERROR
-               : nullptr;
-}
-
-const struct long_kind searching_kind = {.run = run_search,
-                                         .drop = drop,
-                                         .estimate_bytes = searching_query_bytes,
-                                         .find_error = find_timeout,
-                                         .turn = WORK_TURN_RUN};
+const struct long_kind searching_kind = {
+    .run = run_search, .drop = drop, .prepare = prepare, .turn = WORK_TURN_RUN};

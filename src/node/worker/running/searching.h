@@ -1,14 +1,15 @@
 /* Searching: the commands with RULE_SEARCHES as long commands (state/long_command.h). Each run gets
  * a host (core/search/run/search_host.h).
  *
- * A search's TIMEOUT runs from its first step, and excludes the time in which an index is brought
- * up to date.
+ * A search's TIMEOUT includes the wait for the work budget, but not the time in which an index is
+ * brought up to date.
  *
  * Thread: the worker that runs the request.
  */
 #ifndef TARN_WORKER_SEARCHING_H
 #define TARN_WORKER_SEARCHING_H
 
+#include "core/search/run/search_request.h"
 #include "node/worker/state/worker.h"
 
 /* The work of one run, which takes about 200 µs. */
@@ -22,6 +23,9 @@
 
 extern const struct long_kind searching_kind;
 
+/* Returns the options of any request that are known without an index. */
+struct search_preview searching_preview(const struct node *node,
+                                        const struct queued_command *request);
 /* Estimates the memory of a request's parsed query. Returns 0 if that is small, or for any command
  * without RULE_SEARCHES. */
 size_t searching_query_bytes(const struct queued_command *request);

@@ -36,15 +36,24 @@ struct long_call {
     struct long_command *command;
 };
 
+/* The time that counts toward a command's time limit. */
+struct long_timeout {
+    uint64_t limit_ms; /* 0: none */
+    int64_t before_us; /* until `since_us` */
+    int64_t since_us;  /* monotonic; 0: the time does not count at present */
+};
+
+static inline int64_t long_timeout_used_us(const struct long_timeout *timeout, int64_t now_us) {
+    return timeout->before_us + (timeout->since_us == 0 ? 0 : now_us - timeout->since_us);
+}
+
 struct long_kind {
     /* Runs the call once. Unless the command is done, this sets `state` and `size_bytes`. */
     enum long_step (*run)(const struct long_call *run);
     /* Frees the state of a command that gets no last run. Any thread, without a store. */
     void (*drop)(void *state);
-    /* Optional. Returns the memory that the first run must reserve, or 0. */
-    size_t (*estimate_bytes)(const struct queued_command *request);
-    /* Optional. Returns the error that ends the command instead of its next run, or nullptr. */
-    const char *(*find_error)(struct long_command *command);
+    /* Optional. Precedes the first run, and may set `expected_bytes` and `timeout`. */
+    void (*prepare)(const struct long_call *run);
     enum work_turn turn;
 };
 
@@ -57,6 +66,7 @@ struct long_command {
     size_t size_bytes;     /* the working memory */
     uint64_t next_stores;  /* the stores that the next run needs, as bits; 0: the usual ones */
     size_t expected_bytes; /* to be reserved before the command begins, or 0 */
+    struct long_timeout timeout;
 
     /* Set by running/long_commands.c. */
     struct node *node;
