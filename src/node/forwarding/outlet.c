@@ -262,10 +262,9 @@ static bool may_recall(const struct outlet *outlet, bool includes_unread) {
         list == NULL || list->next == list->count) {
         return false;
     }
-    const struct command_entry *entry = list->items[list->next].command;
-    if (connection->waits.place.hold == HOLD_LONG_COMMAND) {
-        return false;
-    }
+    /* The entry node's timeout may have expired during a long command, which is no delay. */
+    const struct request *request = &list->items[list->next];
+    const struct command_entry *entry = request->was_behind ? NULL : request->command;
     return delay_is_for_shard(connection) ||
            node_state(connection->home->node)->busy_error != NULL ||
            (entry != NULL && (entry->command->flags & COMMAND_BLOCKING) != 0);

@@ -177,8 +177,8 @@ static uint64_t scanned_rows(const struct search_index *index) {
 }
 
 uint64_t index_keys_to_scan(const struct search_index *index) {
-    return index_unscanned_keys(index) + queued(index, ROWS_COLD) +
-           (index->has_scanned_rows ? queued(index, ROWS_MARKED) : 0);
+    return index_unscanned_keys(index) +
+           (index->has_scanned_rows ? scanned_rows(index) : queued(index, ROWS_COLD));
 }
 
 /* ---- settling ---- */

@@ -106,6 +106,7 @@ static void hold(struct worker *worker, struct connection *connection) {
         long_commands_yield(connection);
     }
     if (cause == HOLD_LONG_COMMAND) {
+        connection_next_request(connection)->was_behind = true;
         delay_forget(connection);
     }
     if (connection->home != worker &&

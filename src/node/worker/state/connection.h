@@ -92,6 +92,7 @@ struct request {
     bool is_counted : 1;  /* PUBLISH: remote_receivers is set, and the request may run here */
     bool is_withheld : 1; /* admission has kept at least one retry from being forwarded */
     bool is_heavy : 1;    /* connection.pacing is valid for the request: write_pacing.h */
+    bool was_behind : 1;  /* it has waited for a long command to release a key */
     uint8_t copies : 2;   /* how often it has begun to copy a value in steps: long_copy.h */
     uint8_t tries;        /* how often it has failed to get all its stores: route.h */
     uint32_t remote_receivers; /* subscribers on other nodes */
