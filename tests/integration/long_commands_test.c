@@ -349,6 +349,7 @@ START_TEST(unread_replies_stay_within_the_bound) {
     struct scene scene = scene_start(_i, 0);
     run_script(scene.owner,
                "for i = 1, ARGV[1] do redis.call('RPUSH', '{a}wide', ('w'):rep(4000)) end", 2000);
+    EXPECT(scene.owner, ":8000000", "SETRANGE {a}string 7999999 s");
     long long limits[2];
     for (size_t i = 0; i < scene.count; i++) {
         limits[i] = fill_up(scene.admins[i]);
@@ -357,10 +358,15 @@ START_TEST(unread_replies_stay_within_the_bound) {
     for (int i = 0; i < count; i++) {
         crowd[i] = scene_connect(&scene);
         EXPECT(crowd[i], "+OK", "CLIENT NO-EVICT ON");
-        client_send(crowd[i], "LRANGE {a}wide 0 -1");
     }
-    server_sleep_ms(500);
-    read_up_to_ping(crowd, count, rows);
+    static const char *const reads[] = {"LRANGE {a}wide 0 -1", "GET {a}string"};
+    for (size_t round = 0; round < UNIT_COUNT(reads); round++) {
+        for (int i = 0; i < count; i++) {
+            client_send(crowd[i], reads[round]);
+        }
+        server_sleep_ms(500);
+        read_up_to_ping(crowd, count, rows);
+    }
     expect_within_bound(&scene, limits, 0);
     for (int i = 0; i < count; i++) {
         redisFree(crowd[i]);
@@ -395,7 +401,8 @@ START_TEST(unread_pipelines_stay_within_the_bound) {
         ck_assert(write(crowd[i]->fd, pipeline->bytes, pipeline->length) ==
                   (ssize_t)pipeline->length);
     }
-    for (long long before = -1, hits = 0; hits != before; hits = info(scene.owner, "keyspace_hits")) {
+    for (long long before = -1, hits = 0; hits != before;
+         hits = info(scene.owner, "keyspace_hits")) {
         before = hits;
         server_sleep_ms(300); /* pacing, until all sockets are full */
     }
@@ -414,6 +421,44 @@ START_TEST(unread_pipelines_stay_within_the_bound) {
     buffer_free(&pipelines[0]);
     buffer_free(&pipelines[1]);
     redisFree(other);
+    scene_stop(&scene);
+}
+END_TEST
+
+/* Sends a pipeline whose requests and replies both exceed a socket's buffers, and only then
+ * reads. */
+static void send_all_then_read(const struct scene *scene) {
+    constexpr int depth = 160;
+    static const char value[60000];
+    redisContext *client = scene_connect(scene);
+    for (int i = 0; i < depth; i++) {
+        redisAppendCommand(client, "LRANGE {a}list 0 1999");
+        redisAppendCommand(client, "SET {a}value %b", value, sizeof(value));
+    }
+    read_up_to_ping(&client, 1, nullptr);
+    redisFree(client);
+}
+
+START_TEST(clients_that_send_before_they_read_evict_nothing) {
+    constexpr int count = 16;
+    struct scene scene = scene_start(_i, 0);
+    for (size_t i = 0; i < scene.count; i++) {
+        fill_up(scene.admins[i]);
+    }
+    pid_t children[count];
+    for (int i = 0; i < count; i++) {
+        if ((children[i] = fork()) == 0) {
+            send_all_then_read(&scene);
+            _exit(0);
+        }
+    }
+    for (int i = 0; i < count; i++) {
+        int status;
+        ck_assert(waitpid(children[i], &status, 0) == children[i] && status == 0);
+    }
+    for (size_t i = 0; i < scene.count; i++) {
+        ck_assert_int_eq(info(scene.admins[i], "evicted_keys"), 0);
+    }
     scene_stop(&scene);
 }
 END_TEST
@@ -538,6 +583,8 @@ int main(void) {
                         UNIT_COUNT(layouts));
     tcase_add_loop_test(tcase, unread_pipelines_stay_within_the_bound, first, UNIT_COUNT(layouts));
     tcase_add_loop_test(tcase, a_search_times_out_while_it_waits_for_memory, first,
+                        UNIT_COUNT(layouts));
+    tcase_add_loop_test(tcase, clients_that_send_before_they_read_evict_nothing, first,
                         UNIT_COUNT(layouts));
     suite_add_tcase(suite, tcase);
     return unit_run(suite);

@@ -13,7 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A window of this size needs no reply budget, so owners of any version can take it. */
+/* Owners that enforce no reply budget get windows of at most this size. The size falls below it
+ * only if such a short window exceeds its budget, and then grows by one request per window. */
 #define WINDOW_REQUESTS_MIN 32U
 /* Bounds the time for which one window occupies a worker. */
 #define WINDOW_REQUESTS_MAX 2048U

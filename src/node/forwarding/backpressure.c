@@ -6,6 +6,7 @@
 #include "node/worker/connection/connection_control.h"
 #include "node/worker/connection/connection_input.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/overflow.h"
 #include "node/worker/connection/work_budget.h"
 #include "node/worker/state/connection_state.h"
 
@@ -84,7 +85,10 @@ static void buffer_input(struct connection *connection) {
     if (connection->watch.is_reading) {
         return;
     }
-    if (connection_buffer_input(connection, BACKPRESSURE_INPUT_BYTES, true)) {
+    if (work_budget_paces(connection)) {
+        connection->forwarder->backpressure.is_lifted =
+            overflow_take_input(connection->home, connection);
+    } else if (connection_buffer_input(connection, BACKPRESSURE_INPUT_BYTES, true)) {
         connection_resume_reading(connection);
     } else {
         connection->forwarder->backpressure.is_lifted = true;

@@ -7,7 +7,8 @@
  * A client is not held back in these cases:
  *  - Its replies are small. Buffering its requests would save nothing.
  *  - It keeps sending. Many libraries write a whole pipeline before they read, and would deadlock.
- *    Up to BACKPRESSURE_INPUT_BYTES are buffered first.
+ *    Up to BACKPRESSURE_INPUT_BYTES are buffered first. While the work budget paces such clients,
+ *    they take turns (node/worker/connection/overflow.h).
  *  - client-output-buffer-limit applies, and disconnects it as in Redis. The work budget
  *    paces such a client nevertheless.
  *

@@ -7,6 +7,7 @@
 #include "node/forwarding/fanout.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/connection/connection_output.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/connection/work_budget.h"
 #include "node/worker/request/client_transaction.h"
 #include "node/worker/running/searching.h"
@@ -17,19 +18,32 @@ constexpr size_t ESTIMATE_FACTOR = 8;
 /* Answers that arrive whole are not reviewed, so each search has this much for them. */
 constexpr size_t SMALL_ANSWERS_BYTES = WORK_BUDGET_FREE_BYTES / 2;
 
-/* Whether the next request is a long read, a search, or EXEC with one of them, and is sent on its
- * own or as a fanout. The connection of a resolver has no requests. */
-static bool is_long(const struct connection *connection) {
+/* Whether the next request is sent on its own or as a fanout. The connection of a resolver has no
+ * requests. */
+static bool is_direct(const struct connection *connection) {
     const struct request_list *list = connection->requests;
-    if (list == nullptr || list->next == list->count ||
-        list->items[list->next].command == nullptr ||
-        (connection->remote.operation != nullptr && fanout_of(connection) == nullptr)) {
-        return false;
-    }
+    return list != nullptr && list->next != list->count &&
+           list->items[list->next].command != nullptr &&
+           (connection->remote.operation == nullptr || fanout_of(connection) != nullptr);
+}
+
+/* Whether such a request is a long read, a search, or EXEC with one of them. */
+static bool is_long(const struct connection *connection) {
     const struct command *command = connection_next_request(connection)->command->command;
     return transaction_is_exec(connection, command)
                ? transaction_has_rule(connection, RULES_LONG_REPLY)
                : (command->rules & RULES_LONG_REPLY) != 0;
+}
+
+/* Whether the reply to such a request is under the budget. That of an ordinary read, such as GET,
+ * is only while the node's forwarded data exceeds the budget and the free memory. */
+static bool needs_share(const struct connection *connection) {
+    const struct node *node = connection->home->node;
+    return connection->forwarder->attempt.share != nullptr || is_long(connection) ||
+           (connection->remote.operation == nullptr &&
+            (connection_next_request(connection)->command->command->flags & COMMAND_READONLY) !=
+                0 &&
+            transit_declared_bytes(node) > work_budget_bytes(node));
 }
 
 /* Gives the next request a share, unless it has one. */
@@ -38,6 +52,7 @@ static struct work_share *share_of(struct connection *connection) {
     if (attempt->share == nullptr) {
         attempt->share = memory_alloc(sizeof(*attempt->share));
         work_share_init(attempt->share, connection, WORK_TURN_COLLECT);
+        attempt->is_long = is_long(connection);
         connection->is_diverted = true; /* The reply ends the attempt. */
     }
     return attempt->share;
@@ -94,7 +109,8 @@ void collecting_review(struct connection *connection) {
     struct node *node = connection->home->node;
     const size_t reply_bytes =
         connection->remote.arriving_bytes + connection->remote.operation_bytes;
-    if (reply_bytes < WORK_BUDGET_FREE_BYTES || !is_long(connection)) {
+    if (reply_bytes < WORK_BUDGET_FREE_BYTES || !is_direct(connection) ||
+        !needs_share(connection)) {
         return;
     }
     const size_t bytes = reply_bytes + query_bytes(connection);
@@ -110,33 +126,36 @@ void collecting_review(struct connection *connection) {
 }
 
 void collecting_note(struct connection *connection) {
-    work_budget_grow(connection->home->node, share_of(connection),
-                     SMALL_ANSWERS_BYTES + connection->remote.operation_bytes +
-                         query_bytes(connection));
+    work_budget_update(connection->home->node, share_of(connection),
+                       SMALL_ANSWERS_BYTES + connection->remote.operation_bytes +
+                           query_bytes(connection));
 }
 
-/* Whether the next request is a search that has waited for the budget beyond its TIMEOUT. */
-static bool has_timed_out(struct connection *connection) {
-    struct attempt *attempt = &connection->forwarder->attempt;
-    const int64_t now_us = clock_monotonic_us();
+/* Returns when a wait of the next request that begins now reaches the request's TIMEOUT. */
+static int64_t due_us_of(const struct connection *connection) {
     const struct queued_command command =
         request_command(connection, connection_next_request(connection));
-    attempt->held_since_us = attempt->held_since_us != 0 ? attempt->held_since_us : now_us;
-    return search_has_timed_out(searching_preview(connection->home->node, &command).timeout_ms,
-                                now_us - attempt->held_since_us);
+    const uint64_t timeout_ms = searching_preview(connection->home->node, &command).timeout_ms;
+    return timeout_ms == 0 || timeout_ms > INT32_MAX
+               ? INT64_MAX
+               : clock_monotonic_us() + (int64_t)timeout_ms * US_PER_MS;
 }
 
 bool collecting_hold(struct connection *connection) {
-    const size_t discarded_bytes = connection->forwarder->attempt.discarded_bytes;
-    const size_t bytes = discarded_bytes != 0 ? discarded_bytes : query_bytes(connection);
+    struct attempt *attempt = &connection->forwarder->attempt;
+    const size_t bytes =
+        attempt->discarded_bytes != 0 ? attempt->discarded_bytes : query_bytes(connection);
     if (bytes == 0) {
         collecting_note(connection);
         return false;
     }
     if (work_budget_reserve(connection->home->node, share_of(connection), bytes)) {
+        attempt->budget_due_us = 0;
         return false;
     }
-    if (has_timed_out(connection)) {
+    if (attempt->budget_due_us == 0) {
+        attempt->budget_due_us = due_us_of(connection);
+    } else if (clock_monotonic_us() >= attempt->budget_due_us) {
         forwarder_refuse(connection, SEARCH_TIMEOUT_ERROR, false);
         return true;
     }
@@ -163,7 +182,7 @@ void collecting_sweep(struct connection *connection) {
 
 void collecting_end(struct connection *connection) {
     struct work_share *share = connection->forwarder->attempt.share;
-    work_budget_add_output(connection);
+    work_budget_add_output(connection, connection->forwarder->attempt.is_long);
     work_budget_leave(connection->home->node, share);
     memory_free(share);
 }

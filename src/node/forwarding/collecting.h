@@ -1,5 +1,5 @@
 /* Collecting: keeps the replies of forwarded long reads and searches under the entry node's work
- * budget (node/worker/connection/work_budget.h).
+ * budget (node/worker/connection/work_budget.h). When memory is short, it also covers other reads.
  *
  * The size of such a reply is unknown until it arrives. If it does not fit, the entry node discards
  * it, and sends the request again once it has reserved memory. Pausing the tunnel instead would
@@ -20,8 +20,8 @@
 void collecting_review(struct connection *connection);
 /* Accounts for the memory that a search keeps between its rounds: remote_client.operation_bytes. */
 void collecting_note(struct connection *connection);
-/* Reserves memory for a departing search, or a request that has been discarded. Returns whether the
- * connection has to wait for it, or its TIMEOUT has ended that wait. */
+/* Reserves memory for a departing search, or a request that has been discarded. Returns true if
+ * the request is parked for that, or has been answered with SEARCH_TIMEOUT. */
 [[nodiscard]] bool collecting_hold(struct connection *connection);
 /* Gives up the turn, before a wait that may last as long as an outage. */
 void collecting_yield(struct connection *connection);

@@ -91,7 +91,7 @@ void forwarder_free(struct connection *connection) {
     if (connection->remote.operation != NULL) {
         connection->remote.operation->kind->release(connection);
     }
-    window_release(connection);
+    window_forget(connection);
     list_remove(&forwarder->backpressure.link);
     loop_timer_stop(connection->home->loop, &forwarder->timeout_timer);
     ordering_meter_flush(connection);
@@ -587,8 +587,8 @@ static uint32_t count_stretch(const struct inlet *inlet, uint16_t shard, bool is
 static void add_stretch(struct inlet *inlet, uint32_t count) {
     const struct connection *connection = inlet->connection;
     const struct request *requests = next_request(connection);
-    if (window_needs_budget(connection, count) && inlet->to->mux.has_budgets) {
-        inlet_add_budget(inlet, window_reply_bytes(connection));
+    if (window_needs_budget(inlet, count)) {
+        inlet_add_budget(inlet, window_take_budget(inlet->connection));
     }
     for (uint32_t i = 0; i < count; i++) {
         const struct queued_command command = request_command(connection, &requests[i]);

@@ -35,10 +35,11 @@ struct standing;
 struct attempt {
     struct attempt_place place;
     struct outage outage;
-    struct work_share *share;    /* of a long reply, or NULL: collecting.h */
+    struct work_share *share;    /* of a large reply, or NULL: collecting.h */
     size_t discarded_bytes;      /* the estimated size of that reply if it did not fit, or 0 */
-    int64_t held_since_us;       /* monotonic: when it first waited for the work budget, or 0 */
+    int64_t budget_due_us;       /* monotonic: TIMEOUT of a wait for that share; 0: no wait */
     enum flight_refusal refusal; /* of the last try that did not lack a script */
+    bool is_long;                /* with `share`: the request is a long read or a search */
     bool needs_scripts;          /* a node has lacked a script, so each try brings the texts */
     bool needs_pins;             /* a read over shards has seen a key change */
     bool needs_primary;          /* a replica has failed to serve it */
@@ -58,7 +59,8 @@ struct forwarder {
     uint32_t window_size;            /* in requests: window.h */
     bool has_window_share;           /* the client is sending a long pipeline */
     bool is_window_full;             /* that pipeline probably continues after the current window */
-    bool had_small_window;           /* the replies of its last window needed no budget */
+    bool had_small_window;           /* its last window was answered in full, with few bytes */
+    bool has_window_budget;          /* its current window has a reply budget */
     struct inlet *blocked_at;        /* the next request waits there, as BLPOP does; or NULL */
     bool is_unblocked;               /* CLIENT UNBLOCK has asked for the end of that wait */
     int64_t due_ms;                  /* monotonic: the end of a pause */

@@ -55,7 +55,7 @@ struct forwarding {
     size_t window_bytes;      /* the sum of request_list.extension_bytes */
     uint32_t window_requests; /* parsed in this tick */
     uint32_t window_shares;   /* clients with has_window_share */
-    uint32_t budgets_count;   /* inlets with has_budget */
+    uint32_t budgets_count;   /* clients with has_window_budget */
 
     /* Clients that read their replies too slowly: backpressure.h. */
     struct list behind;    /* of struct backpressure */

@@ -53,14 +53,7 @@ void inlet_publish(struct inlet *inlet) {
     buffer_free(&inlet->messages);
 }
 
-static void set_has_budget(struct inlet *inlet, bool has_budget) {
-    inlet->connection->home->forwarding->budgets_count +=
-        (uint32_t)(has_budget - inlet->has_budget);
-    inlet->has_budget = has_budget;
-}
-
 void inlet_free(struct inlet *inlet) {
-    set_has_budget(inlet, false);
     inlet_publish(inlet);
     if (inlet->tunnel.mux != NULL) {
         mux_close(&inlet->tunnel, MUX_CLOSE);
@@ -178,7 +171,6 @@ void inlet_add_budget(struct inlet *inlet, size_t bytes) {
     ASSERT(inlet->to->mux.has_budgets);
     reply_bulk_integer(inlet_add_word(inlet, TUNNEL_BUDGET, 1), (int64_t)bytes);
     inlet->needs_go = true;
-    set_has_budget(inlet, true);
 }
 
 /* Appends a command in the form of a request. Large arguments are not copied. */
@@ -297,7 +289,6 @@ static void land(struct inlet *inlet) {
         note_delay(inlet);
     }
     inlet->used_ms = worker->steady_ms;
-    set_has_budget(inlet, false);
     inlet->needs_go |= inlet->flight.refusal != FLIGHT_NOT_REFUSED;
     if (UNLIKELY(inlet->sent_us != 0)) {
         figures->timed++;

@@ -75,7 +75,6 @@ struct inlet {
     unsigned mode;            /* enum tunnel_mode */
     bool has_settings;
     bool needs_go;    /* the owner refuses requests, or has a reply budget */
-    bool has_budget;  /* the flight under way has a reply budget */
     bool has_watches; /* the owner may watch keys */
     struct mirror mirror;
 };

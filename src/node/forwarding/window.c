@@ -16,10 +16,10 @@
 #define MAXMEMORY_DIVISOR 128
 #define CLIENT_MEMORY_DIVISOR 32
 #define OUTPUT_LIMIT_DIVISOR 4
-/* The reply budgets of a node's windows divide this among them. */
-constexpr size_t WINDOWS_REPLY_BYTES = WORK_BUDGET_BYTES / 8;
+/* The reply budgets of a node's windows divide this fraction of the work budget among them. */
+constexpr size_t WORK_BUDGET_DIVISOR = 4;
 
-static_assert(REQUESTS_MAX <= WINDOW_REQUESTS_MIN, "an ordinary list needs no reply budget");
+static_assert(REQUESTS_MAX <= WINDOW_REQUESTS_MIN, "any owner can take an ordinary list");
 
 /* Returns `bytes`, or a fraction of `limit` if that is less. A limit of 0 means no limit. */
 static size_t within(size_t bytes, uint64_t limit, uint32_t divisor) {
@@ -89,22 +89,38 @@ void window_release(struct connection *connection) {
     }
 }
 
-bool window_needs_budget(const struct connection *connection, uint32_t count) {
+bool window_needs_budget(const struct inlet *inlet, uint32_t count) {
+    const struct connection *connection = inlet->connection;
     const struct node *node = connection->home->node;
     return count > WINDOW_REQUESTS_MIN ||
-           (count > 1 && node->store_options->maxmemory != 0 &&
+           (count > 1 && node->store_options->maxmemory != 0 && inlet->to->mux.has_budgets &&
             (!connection->forwarder->had_small_window || work_budget_is_tight(node)));
 }
 
-/* Returns the part of the work budget that one more window may use for its replies. */
+/* Returns the part of the work budget that one window may use for its replies. */
 static size_t work_budget_part(const struct worker *worker) {
     const struct node *node = worker->node;
-    if (node->store_options->maxmemory == 0) {
-        return SIZE_MAX;
-    }
     const size_t count = ((size_t)worker->forwarding->budgets_count + 1) * node->worker_count;
-    const size_t bytes = work_budget_is_tight(node) ? 0 : WINDOWS_REPLY_BYTES / count;
+    const size_t bytes =
+        work_budget_is_tight(node) ? 0 : work_budget_bytes(node) / WORK_BUDGET_DIVISOR / count;
     return LARGER(bytes, WORK_BUDGET_FREE_BYTES);
+}
+
+static void set_has_budget(struct connection *connection, bool has_budget) {
+    struct forwarder *forwarder = connection->forwarder;
+    connection->home->forwarding->budgets_count +=
+        (uint32_t)(has_budget - forwarder->has_window_budget);
+    forwarder->has_window_budget = has_budget;
+}
+
+size_t window_take_budget(struct connection *connection) {
+    set_has_budget(connection, true);
+    return window_reply_bytes(connection);
+}
+
+void window_forget(struct connection *connection) {
+    window_release(connection);
+    set_has_budget(connection, false);
 }
 
 size_t window_reply_bytes(const struct connection *connection) {
@@ -119,11 +135,13 @@ size_t window_reply_bytes(const struct connection *connection) {
 
 void window_adapt(struct connection *connection, const struct window_result *result) {
     uint32_t *size = &connection->forwarder->window_size;
+    set_has_budget(connection, false);
     if (result->sent > 1) {
         connection->forwarder->had_small_window =
             result->answered == result->sent && result->reply_bytes < WORK_BUDGET_FREE_BYTES;
     }
-    if (UNLIKELY(*size < WINDOW_REQUESTS_MAX || result->sent >= WINDOW_REQUESTS_MIN)) {
+    if (UNLIKELY(*size < WINDOW_REQUESTS_MAX || result->sent >= WINDOW_REQUESTS_MIN ||
+                 result->answered < result->sent)) {
         *size = window_size_after(*size, result, window_reply_bytes(connection));
     }
 }

@@ -20,7 +20,7 @@
 #define TARN_FORWARDING_WINDOW_H
 
 #include "core/forwarding/window_size.h"
-#include "node/worker/state/connection.h"
+#include "node/forwarding/inlet.h"
 
 /* The requests of one window, on the wire and in parsed form. */
 #define WINDOW_BYTES ((size_t)512 * 1024)
@@ -35,13 +35,17 @@
  * at the end of the window. The caller counts up from the next request. The connection must be in
  * CONNECTION_SENDING. A call invalidates pointers to requests and arguments, but not indexes. */
 struct request *window_request(struct connection *connection, uint32_t index);
-/* Whether a window of `count` requests needs a reply budget. */
-bool window_needs_budget(const struct connection *connection, uint32_t count);
+/* Whether an inlet's part of a window of `count` requests needs a reply budget. */
+bool window_needs_budget(const struct inlet *inlet, uint32_t count);
 /* Returns the reply budget of the client's windows. */
 size_t window_reply_bytes(const struct connection *connection);
+/* The same for a window that leaves with that budget. It counts until window_adapt(). */
+size_t window_take_budget(struct connection *connection);
 /* Adjusts the size of the client's next window. */
 void window_adapt(struct connection *connection, const struct window_result *result);
 /* Returns the client's share of WINDOW_WORKER_REQUESTS to the other clients, if it has one. */
 void window_release(struct connection *connection);
+/* Returns all that the client has taken, before its forwarder is freed. */
+void window_forget(struct connection *connection);
 
 #endif

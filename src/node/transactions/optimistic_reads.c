@@ -136,8 +136,8 @@ void optimistic_read_begin(struct worker *worker, struct connection *connection)
     reads->before.is_set = true;
 }
 
-/* Returns the size above which a read runs alone. Only then can the entry node keep a long reply
- * within its work budget. */
+/* Returns the largest reply that a stretch accepts. A larger read is forwarded on its own, so that
+ * the entry node can discard it (collecting.h). This node's limit stands for the entry node's. */
 static size_t reply_bytes_max(const struct node *node, const struct request *request) {
     return (request->command->command->rules & RULES_LONG_REPLY) != 0 &&
                    node->store_options->maxmemory != 0

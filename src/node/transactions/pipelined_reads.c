@@ -147,7 +147,7 @@ static bool send_reads(struct connection *connection, struct stretch_plan *plan,
     }
     leg->inlet = inlet->number;
     inlet_begin(inlet, &listener, route.mode);
-    inlet_add_budget(inlet, window_reply_bytes(connection) / plan->stretch.legs_count);
+    inlet_add_budget(inlet, window_take_budget(connection) / plan->stretch.legs_count);
     reply_bulk(inlet_add_word(inlet, TUNNEL_OPTIMISTIC, 1), buffer_span(&leg->flags));
     stretch_plan_add_reads(plan, index, inlet);
     inlet_send(inlet);

@@ -307,9 +307,9 @@ static void send_leg(struct connection *connection, struct leg *leg, uint32_t sh
     inlet_begin(inlet, &listener,
                 leg->route.mode | (scatter->is_bulk ? TUNNEL_BULK : 0U) |
                     (scatter->logged_from_us != 0 ? TUNNEL_UNLOGGED : 0U));
-    if (window_needs_budget(connection, scatter->round.sent) && inlet->to->mux.has_budgets) {
+    if (window_needs_budget(inlet, scatter->round.sent)) {
         inlet_add_budget(
-            inlet, (size_t)((uint64_t)window_reply_bytes(connection) * leg->count / shares_count));
+            inlet, (size_t)((uint64_t)window_take_budget(connection) * leg->count / shares_count));
     }
     for (uint32_t next = leg->first, left = leg->count; left > 0;) {
         left -= add_request(inlet, &next, left);

@@ -304,8 +304,8 @@ static void run_command(struct migrate_job *job) {
     answer_client(job);
 }
 
-/* The same in a cluster, after the cross-shard searches that have their turn. A job inside EXEC
- * cannot wait, so they begin again. */
+/* Waits for the cross-shard searches that have their turn, and then runs the job. Inside EXEC it
+ * cannot wait, and the searches restart. */
 static void run_in_turn(struct migrate_job *job, struct turn_keeper *keeper) {
     struct transfer_turn turn = {};
     bool may_wait = job->worker == nullptr;

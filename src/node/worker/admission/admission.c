@@ -699,7 +699,7 @@ static enum admission for_held_keys(const struct applicant *applicant) {
     }
     const struct connection *connection = applicant->connection;
     const bool holds_keys = long_command_has_begun(connection) &&
-                            (applicant->request->command->command->rules & RULE_SEARCHES) == 0;
+                            connection->requests->long_command->kind->turn == WORK_TURN_WRITE;
     const enum key_holder holder = meets_state(applicant) && !holds_keys
                                        ? key_holds_wait(node, connection, applicant->request)
                                        : KEY_HOLDER_NONE;

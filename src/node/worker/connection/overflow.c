@@ -91,7 +91,7 @@ bool overflow_may_exceed_allowance(const struct worker *worker) {
 
 bool overflow_applies_to(const struct connection *connection) {
     return (connection->flags & CONNECTION_NO_EVICT) == 0 && connection->face != FACE_TUNNEL &&
-           (connection->remote.transit_bound == 0 || connection->replies.unsent_bytes != 0 ||
+           (connection->remote.transit_bound == 0 || connection->replies.has_long ||
             transit_covers_clients(connection->home->node));
 }
 
@@ -100,23 +100,32 @@ static bool is_subject(const struct connection *connection) {
     return !connection->is_away && overflow_applies_to(connection);
 }
 
-/* Returns the memory from which on a client can be held, or disconnected for a stall. */
-static size_t client_bytes_min(const struct connection *connection) {
-    return work_budget_paces(connection) ? WORK_BUDGET_FREE_BYTES : OVERFLOW_CLIENT_BYTES_MIN;
+/* Whether the client, for which the server waits, has neither read nor sent for too long. */
+static bool has_stalled(const struct connection *connection) {
+    const struct worker *home = connection->home;
+    const int64_t idle_ms = home->steady_ms - connection->last_active_ms;
+    if (connection->watch.is_writable) {
+        return idle_ms >= OVERFLOW_STALL_MS;
+    }
+    const bool is_repeated =
+        home->steady_ms - atomic_load(&home->node->counters.last_stall_ms) < OVERFLOW_STALL_MS;
+    const int64_t limit_ms = is_repeated ? REPEATED_STALL_MS : OVERFLOW_STALL_MS;
+    return idle_ms >= limit_ms && !network_has_sent_within(connection->transport.fd, limit_ms);
 }
 
 /* ---- holding ---- */
 
-/* Buffers the input of a held client, because many libraries send a whole pipeline before they
- * read. If that is impossible, the worker's clients become its sender in turn. Returns whether this
- * client is the sender, and can only send on if its requests run. */
-static bool take_input(struct worker *worker, struct connection *connection) {
+bool overflow_take_input(struct worker *worker, struct connection *connection) {
     const uint64_t half = overflow_allowance(worker->node) / 2;
     const uint64_t bytes_max = half < INPUT_BYTES_MAX ? half : INPUT_BYTES_MAX;
+    const bool is_paced = work_budget_paces(connection);
     const bool is_full = connection->input.length >= bytes_max || connection->input.large != NULL;
-    if (!is_full &&
-        (connection->input.length < OVERFLOW_CLIENT_BYTES_MIN ||
-         worker->overflow.sender_id == connection->id || excess_of(worker->node) < half)) {
+    if (!is_full && (connection->input.length < OVERFLOW_CLIENT_BYTES_MIN ||
+                     worker->overflow.sender_id == connection->id ||
+                     (!is_paced && excess_of(worker->node) < half))) {
+        if (is_paced) {
+            transit_declare_any(connection, bytes_max); /* The budget must not cause evictions. */
+        }
         if (connection_buffer_input(connection, bytes_max, false)) {
             connection_resume_reading(connection);
         }
@@ -133,13 +142,21 @@ static bool take_input(struct worker *worker, struct connection *connection) {
     return is_full && worker->overflow.sender_id == connection->id;
 }
 
-/* Ends the sender's turn once it has read its replies, or has left. */
+/* Whether the client has so much to read that its pipeline must wait. */
+static bool is_behind(const struct connection *connection) {
+    return work_budget_paces(connection) ||
+           (connection_output_bytes(connection) >= OVERFLOW_CLIENT_BYTES_MIN &&
+            excess_of(connection->home->node) > 0);
+}
+
+/* Ends the sender's turn once it has read its replies, has stalled, or has left. */
 static void review_sender(struct worker *worker) {
     LIST_FOR_EACH(link, &worker->connections) {
         const struct connection *connection = LIST_ENTRY(link, struct connection, link);
         if (connection->id == worker->overflow.sender_id &&
             (connection->is_away ||
-             connection_output_bytes(connection) >= client_bytes_min(connection))) {
+             (connection_output_bytes(connection) >= WORK_BUDGET_FREE_BYTES &&
+              (overflow_applies_to(connection) || !has_stalled(connection))))) {
             return;
         }
     }
@@ -153,16 +170,15 @@ bool overflow_holds(struct worker *worker, struct connection *connection) {
         return false;
     }
     if (!overflow_applies_to(connection)) {
-        /* An entry node sends a whole flight at once, so a tunnel needs no input buffered. */
+        /* Hold a tunnel without buffering its input, because the link is always read. */
         return connection->face == FACE_TUNNEL && work_budget_paces(connection);
     }
-    if (connection_output_bytes(connection) < client_bytes_min(connection) ||
-        excess_of(worker->node) == 0) {
+    if (!is_behind(connection)) {
         worker->overflow.sender_id =
             worker->overflow.sender_id == connection->id ? 0 : worker->overflow.sender_id;
         return false;
     }
-    return !take_input(worker, connection);
+    return !overflow_take_input(worker, connection);
 }
 
 bool overflow_hurries(const struct connection *connection) {
@@ -202,29 +218,16 @@ enum fault {
     FAULT_SENDING, /* it is in the middle of a large request or transaction */
 };
 
-/* Whether the client, for which the server waits, has neither read nor sent for too long. */
-static bool has_stalled(const struct connection *connection) {
-    const struct worker *home = connection->home;
-    const int64_t idle_ms = home->steady_ms - connection->last_active_ms;
-    if (connection->watch.is_writable) {
-        return idle_ms >= OVERFLOW_STALL_MS;
-    }
-    const bool is_repeated =
-        home->steady_ms - atomic_load(&home->node->counters.last_stall_ms) < OVERFLOW_STALL_MS;
-    const int64_t limit_ms = is_repeated ? REPEATED_STALL_MS : OVERFLOW_STALL_MS;
-    return idle_ms >= limit_ms && !network_has_sent_within(connection->transport.fd, limit_ms);
-}
-
 /* Judges a connection that takes `bytes` of memory. */
 static enum fault fault_of(const struct connection *connection, size_t bytes,
                            enum removal_means means) {
     const enum connection_state state = connection_state(connection);
-    const bool is_large = bytes >= client_bytes_min(connection);
+    const bool is_large = bytes >= OVERFLOW_CLIENT_BYTES_MIN;
     const bool is_sending =
         (connection->input.large != NULL || connection->input.length > connection->input.parsed ||
          connection_in_multi(connection)) &&
         (state == CONNECTION_IDLE || state == CONNECTION_READABLE) &&
-        connection_output_bytes(connection) < client_bytes_min(connection);
+        connection_output_bytes(connection) < OVERFLOW_CLIENT_BYTES_MIN;
     const bool is_awaited =
         !connection->watch.is_writable || (is_sending && state == CONNECTION_IDLE);
     if (is_large && is_awaited && has_stalled(connection)) {
@@ -250,14 +253,14 @@ static bool is_surpassed(const struct worker *worker, size_t bytes) {
 
 /* Offers the worker's connections that have a fault, and returns their memory. Leaves out the
  * node's largest request, so that a single one can have any size. With `only_readers`, offers only
- * connections whose replies are under the work budget. */
+ * connections that have unsent long replies. */
 static uint64_t find_suspects(struct worker *worker, enum removal_means means, bool only_readers,
                               struct victims *suspects) {
     uint64_t sum = 0;
     struct victim spared = {.connection = NULL};
     LIST_FOR_EACH(link, &worker->connections) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
-        if (!is_subject(connection) || (only_readers && connection->replies.unsent_bytes == 0)) {
+        if (!is_subject(connection) || (only_readers && !connection->replies.has_long)) {
             continue;
         }
         const size_t bytes = connection_memory_bytes(connection);
@@ -367,7 +370,8 @@ void overflow_review(struct worker *worker, bool has_grown) {
     const uint64_t used_bytes = used_bytes_of(node);
     const uint64_t counted_excess = excess_over(node, used_bytes, 1);
     const uint64_t unsent_excess = work_budget_unsent_excess(node);
-    worker->overflow.is_on = unsent_excess > 0 || excess_over(node, used_bytes, URGENT_PART) > 0;
+    worker->overflow.is_on =
+        work_budget_is_filling(node) || excess_over(node, used_bytes, URGENT_PART) > 0;
     const enum removal_means means =
         counted_excess > 0 ? means_against_excess(worker) : REMOVAL_BY_EVICTING;
     const bool only_readers = means == REMOVAL_BY_EVICTING;

@@ -5,7 +5,8 @@
  * arises while buffers grow faster than keys are evicted, and stays if no key can be evicted.
  * With value compression, it includes the large replies that are not counted (transit.h). Unsent
  * replies beyond the work budget (work_budget.h) cause the same reactions as an overflow above the
- * allowance with no key to evict, but only their own clients are disconnected.
+ * allowance with no key to evict, but only their own clients are disconnected. Pipelines already
+ * wait at half of that budget.
  *
  *   OVERFLOW ABOVE        REACTION
  *   a quarter allowance   each tick evicts more keys, and publishers wait for that; writers and
@@ -37,7 +38,7 @@
 #define OVERFLOW_ALLOWANCE_PART 20
 #define OVERFLOW_ALLOWANCE_BYTES ((uint64_t)8 * 1024 * 1024)
 /* A client with less memory is not held, nor disconnected unless it falls behind its pushes. The
- * work budget has a lower threshold. */
+ * work budget holds clients earlier. */
 #define OVERFLOW_CLIENT_BYTES_MIN ((size_t)256 * 1024)
 /* A client has stalled once the server has waited this long for it to read or send. */
 #define OVERFLOW_STALL_MS 2000
@@ -80,6 +81,10 @@ void overflow_check_pushes(struct worker *worker);
 /* Whether the connection's next request must wait for the client to read. May read more input,
  * which moves the arguments of the parsed requests. */
 bool overflow_holds(struct worker *worker, struct connection *connection);
+/* Buffers the input of a held client, because many libraries send a whole pipeline before they
+ * read. If that is impossible, the worker's clients become its sender in turn. Returns whether this
+ * client is the sender, and can only send on if its requests run. */
+bool overflow_take_input(struct worker *worker, struct connection *connection);
 /* Whether the connection, which is at home, has pushes that must be written despite the tick's
  * limits. Only a full socket shows that the client is slow. */
 bool overflow_hurries(const struct connection *connection);

@@ -84,6 +84,10 @@ void transit_remove(struct node *node, size_t bytes) {
     ASSERT_IN_TESTS(before >= bound);
 }
 
+uint64_t transit_declared_bytes(const struct node *node) {
+    return atomic_load(&node->counters.transit_bound) / TRANSIT_COPIES_MAX;
+}
+
 uint64_t transit_bound(const struct node *node) {
     uint64_t bound = atomic_load(&node->counters.transit_bound) + work_budget_bound(node);
     for (uint32_t i = 0; i < node->worker_count; i++) {

@@ -40,6 +40,8 @@ void transit_forget(struct connection *connection);
 void transit_add(struct node *node, size_t bytes);
 void transit_remove(struct node *node, size_t bytes);
 
+/* Returns the sum of the declared bytes, without their copies. Any thread. */
+uint64_t transit_declared_bytes(const struct node *node);
 /* Returns the sum of all bounds, or UINT64_MAX while a worker has undeclared memory. Any thread. */
 uint64_t transit_bound(const struct node *node);
 

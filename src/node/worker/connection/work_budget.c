@@ -64,19 +64,33 @@ void work_budget_pause(struct node *node, bool is_paused) {
 
 /* ---- unsent replies ---- */
 
-uint64_t work_budget_unsent_excess(const struct node *node) {
-    const uint64_t unsent = atomic_load(&node->work_budget.unsent_bytes);
+size_t work_budget_bytes(const struct node *node) {
     const uint64_t maxmemory = (uint64_t)node->store_options->maxmemory;
-    if (unsent <= UNSENT_BYTES_MIN || maxmemory == 0) {
+    const uint64_t counted = node_counted_memory(node);
+    return maxmemory == 0 ? SIZE_MAX : WORK_BUDGET_BYTES + maxmemory - SMALLER(counted, maxmemory);
+}
+
+/* Returns by how much the unsent replies exceed the budget less `spare_bytes`. */
+static uint64_t excess_beside(const struct node *node, size_t spare_bytes) {
+    const uint64_t unsent = atomic_load(&node->work_budget.unsent_bytes);
+    if (unsent <= UNSENT_BYTES_MIN) {
         return 0;
     }
-    const uint64_t counted = node_counted_memory(node);
-    const uint64_t allowed = WORK_BUDGET_BYTES + maxmemory - SMALLER(counted, maxmemory);
+    const uint64_t allowed = work_budget_bytes(node) - spare_bytes;
     const uint64_t used = unsent + atomic_load(&node->work_budget.shared_bytes);
     return used > allowed ? SMALLER(used - allowed, unsent) : 0;
 }
 
-/* Applies rule 4, and returns whether commands with large replies must wait. */
+uint64_t work_budget_unsent_excess(const struct node *node) {
+    return excess_beside(node, 0);
+}
+
+/* Leaves the other half for the reply that each pipeline adds before it waits. */
+bool work_budget_is_filling(const struct node *node) {
+    return excess_beside(node, WORK_BUDGET_BYTES / 2) > 0;
+}
+
+/* Applies rule 6, and returns whether commands with large replies must wait. */
 static bool await_readers(struct node *node) {
     struct work_budget *budget = &node->work_budget;
     ASSERT_HELD(&budget->mutex);
@@ -105,20 +119,33 @@ static void set_unsent(struct work_budget *budget, struct connection *connection
     ASSERT(atomic_load(&budget->unsent_bytes) >= connection->replies.unsent_bytes);
     atomic_fetch_add(&budget->unsent_bytes, bytes - connection->replies.unsent_bytes);
     connection->replies.unsent_bytes = bytes;
+    connection->replies.has_long &= bytes != 0;
     if (bytes > budget->largest_bytes || budget->largest_reader == connection) {
         budget->largest_reader = connection;
         budget->largest_bytes = bytes;
     }
 }
 
-void work_budget_add_reply(struct connection *connection, size_t bytes) {
+/* Returns whether the bytes are counted. */
+static bool add_unsent(struct connection *connection, size_t bytes) {
     struct node *node = connection->home->node;
     if (node->store_options->maxmemory == 0 || bytes < WORK_BUDGET_REPLY_BYTES_MIN) {
-        return;
+        return false;
     }
     mutex_lock(&node->work_budget.mutex);
     set_unsent(&node->work_budget, connection, connection->replies.unsent_bytes + bytes);
     unlock(node, false);
+    return true;
+}
+
+void work_budget_add_reply(struct connection *connection, size_t bytes) {
+    connection->replies.has_long |= add_unsent(connection, bytes);
+}
+
+void work_budget_add_output(struct connection *connection, bool is_long) {
+    const size_t bytes = connection_output_bytes(connection);
+    add_unsent(connection, bytes - SMALLER(bytes, connection->replies.unsent_bytes));
+    connection->replies.has_long |= is_long && connection->replies.unsent_bytes != 0;
 }
 
 void work_budget_note_write(struct connection *connection, size_t sent_bytes, size_t left_bytes) {
@@ -228,7 +255,7 @@ void work_budget_resize(struct node *node, struct work_share *share, size_t byte
     unlock(node, false);
 }
 
-void work_budget_grow(struct node *node, struct work_share *share, size_t bytes) {
+void work_budget_update(struct node *node, struct work_share *share, size_t bytes) {
     mutex_lock(&node->work_budget.mutex);
     resize(&node->work_budget, share, LARGER(bytes, share->reserved_bytes));
     unlock(node, false);

@@ -9,11 +9,13 @@
  *  3. A command gives the turn up while it awaits an index or another node. An entry node has a
  *     third turn for replies that it collects. No shard needs that turn to answer, so two entry
  *     nodes cannot block each other.
- *  4. Unsent replies count as far as they do not fit below maxmemory. So do all replies that an
- *     entry node has received. While they exceed the budget, a pipeline or tunnel with more than
- *     the free bytes of them waits for its reader. While those of several clients do, commands with
- *     large replies wait, and others may overtake them. overflow.h disconnects clients that have
- *     stalled. If the readers still make too little progress, one more command proceeds.
+ *  4. Unsent replies count as far as they do not fit below maxmemory. On an entry node, that
+ *     includes the forwarded replies of ordinary commands.
+ *  5. While unsent replies exceed half of the budget, a pipeline or tunnel waits once it has
+ *     WORK_BUDGET_FREE_BYTES of output.
+ *  6. While they exceed the whole budget, overflow.h disconnects stalled readers of long replies.
+ *     If the excess belongs to several clients, commands with large replies wait for these clients
+ *     to read, and other commands overtake them. After too little progress, one more proceeds.
  *
  * Thread: any worker. The functions for a connection run on the worker that has it.
  */
@@ -29,6 +31,8 @@ constexpr size_t WORK_BUDGET_REPLY_BYTES_MIN = (size_t)4 * 1024;
 
 void work_budget_init(struct work_budget *budget);
 
+/* Returns the budget plus the free memory below maxmemory, or SIZE_MAX without that. Any thread. */
+size_t work_budget_bytes(const struct node *node);
 /* Returns an upper bound on the memory that is under the budget, for transit.h. Any thread. */
 uint64_t work_budget_bound(const struct node *node);
 
@@ -48,8 +52,8 @@ void work_share_init(struct work_share *share, const struct connection *connecti
 [[nodiscard]] bool work_budget_reserve(struct node *node, struct work_share *share, size_t bytes);
 /* Sets the size of a share without a decision, and ends its reservation. */
 void work_budget_resize(struct node *node, struct work_share *share, size_t bytes);
-/* The same, but a reservation remains. */
-void work_budget_grow(struct node *node, struct work_share *share, size_t bytes);
+/* Sets the size of a share without a decision, but not below its reservation. */
+void work_budget_update(struct node *node, struct work_share *share, size_t bytes);
 /* Gives up the turn or the place in its queue. A share with a reservation becomes empty. */
 void work_budget_yield(struct node *node, struct work_share *share);
 /* Ends a share. Its memory must have been freed, or passed to work_budget_add_reply(). */
@@ -72,23 +76,20 @@ static inline void work_budget_add_quick_reply(struct connection *connection, si
         work_budget_add_reply(connection, bytes);
     }
 }
-/* Counts all of the connection's output, once that has reached WORK_BUDGET_FREE_BYTES. */
-static inline void work_budget_add_output(struct connection *connection) {
-    const size_t bytes = connection_output_bytes(connection);
-    if (UNLIKELY(bytes >= WORK_BUDGET_FREE_BYTES) && bytes > connection->replies.unsent_bytes) {
-        work_budget_add_reply(connection, bytes - connection->replies.unsent_bytes);
-    }
-}
+/* Counts the rest of the connection's output. `is_long`: it ends with a long reply. */
+void work_budget_add_output(struct connection *connection, bool is_long);
 /* Notes a write of `sent_bytes` to a connection with such replies. Its output now takes
  * `left_bytes` of memory. */
 void work_budget_note_write(struct connection *connection, size_t sent_bytes, size_t left_bytes);
 /* Returns by how much the unsent replies exceed the budget. */
 uint64_t work_budget_unsent_excess(const struct node *node);
-/* Whether the connection's reader must catch up before it gets more replies: rule 4. */
+/* Whether they exceed half of it. */
+bool work_budget_is_filling(const struct node *node);
+/* Whether the connection's reader must catch up before it gets more replies: rule 5. */
 static inline bool work_budget_paces(const struct connection *connection) {
     return UNLIKELY(connection->replies.unsent_bytes != 0) &&
            connection_output_bytes(connection) >= WORK_BUDGET_FREE_BYTES &&
-           work_budget_unsent_excess(connection->home->node) > 0;
+           work_budget_is_filling(connection->home->node);
 }
 
 #endif

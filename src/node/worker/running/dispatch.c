@@ -911,7 +911,9 @@ void dispatch_end_reply(struct worker *worker, struct connection *connection,
                         struct reply_mark mark) {
     if (connection->face != FACE_TUNNEL) {
         client_counts_add_request(connection, mark);
-        work_budget_add_output(connection);
+        if (UNLIKELY(connection_output_bytes(connection) >= WORK_BUDGET_FREE_BYTES)) {
+            work_budget_add_output(connection, false);
+        }
     }
     end_reply(worker, connection, mark);
 }

@@ -152,7 +152,7 @@ void long_reads_begin(struct worker *worker, struct connection *connection,
         atomic_fetch_add(waiting->pattern_count, 1);
     }
     struct long_command *share = long_commands_take(connection->requests);
-    work_budget_grow(worker->node, &share->share, long_read_bytes(waiting->read));
+    work_budget_update(worker->node, &share->share, long_read_bytes(waiting->read));
     long_read_detach(
         waiting->read, &connection->reply, mark,
         (struct read_waker){.wake = wake, .admit = admit, .release = free_share, .context = share});

@@ -176,7 +176,7 @@ void searching_run_at_once(const struct long_call *run) {
     ASSERT(has_ended);
 }
 
-/* A long query takes its memory in the first run, so it reserves that. The wait counts as time. */
+/* Makes a long query reserve the memory that its first run takes, and starts its TIMEOUT. */
 static void prepare(const struct long_call *run) {
     struct long_command *command = run->command;
     command->expected_bytes = searching_query_bytes(run->request);

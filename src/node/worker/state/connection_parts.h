@@ -38,6 +38,7 @@ struct client_pacing {
 struct client_replies {
     size_t unsent_bytes;    /* of the output, in work_budget.unsent_bytes */
     uint32_t exec_commands; /* of the last transaction: large_replies.h */
+    bool has_long;          /* `unsent_bytes` includes the reply of a long command or read */
 };
 
 /* The delay of a connection's next request. Valid if that request has `is_delayed`. Owner:

@@ -52,11 +52,29 @@ START_TEST(periodic_refusals_waste_a_linear_number_of_requests) {
 }
 END_TEST
 
+START_TEST(short_windows_of_large_replies_waste_few_requests) {
+    uint32_t size = WINDOW_REQUESTS_MAX;
+    uint32_t wasted = 0;
+    for (int i = 0; i < 100; i++) {
+        const struct window_result result = {
+            .sent = size < 30 ? size : 30, .answered = 2, .reply_bytes = 2 * BUDGET_BYTES};
+        wasted += result.sent - result.answered;
+        size = window_size_after(size, &result, BUDGET_BYTES);
+    }
+    ck_assert_uint_le(wasted, 100);
+    for (int i = 0; i < 40; i++) {
+        size = after_success(size, 10);
+    }
+    ck_assert_uint_eq(size, WINDOW_REQUESTS_MAX);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         the_size_follows_the_size_of_replies,
         a_single_large_reply_or_refusal_does_not_shrink_the_window,
         periodic_refusals_waste_a_linear_number_of_requests,
+        short_windows_of_large_replies_waste_few_requests,
     };
     return unit_run(unit_suite("window_size", tests, UNIT_COUNT(tests)));
 }
