@@ -463,6 +463,26 @@ START_TEST(clients_that_send_before_they_read_evict_nothing) {
 }
 END_TEST
 
+/* The unread replies are between half of the budget and all of it, so their client is paced and
+ * becomes the sender, but is not disconnected. */
+START_TEST(a_stalled_pipeline_does_not_block_the_others) {
+    struct scene scene = scene_start(0, 0);
+    run_script(scene.owner,
+               "for i = 1, ARGV[1] do redis.call('RPUSH', '{a}wide', ('w'):rep(4000)) end", 7500);
+    fill_up(scene.owner);
+    redisContext *stalled = scene_connect(&scene);
+    redisAppendCommand(stalled, "LRANGE {a}wide 0 -1");
+    for (int i = 0; i < 5000; i++) {
+        redisAppendCommand(stalled, "SET {a}value " PREFIX);
+    }
+    client_send(stalled, "PING");
+    eventually(info(scene.owner, "mem_not_counted_for_evict") > 24 * MIB);
+    send_all_then_read(&scene);
+    redisFree(stalled);
+    scene_stop(&scene);
+}
+END_TEST
+
 /* ---- timeouts, clients that leave, and waiters ---- */
 
 /* The list is too large to share the budget, so its paused read has the turn. The parsed query
@@ -586,6 +606,7 @@ int main(void) {
                         UNIT_COUNT(layouts));
     tcase_add_loop_test(tcase, clients_that_send_before_they_read_evict_nothing, first,
                         UNIT_COUNT(layouts));
+    tcase_add_test(tcase, a_stalled_pipeline_does_not_block_the_others);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }

@@ -59,7 +59,9 @@ bool backpressure_hold(struct connection *connection) {
 
 void backpressure_update(struct connection *connection) {
     struct backpressure *state = &connection->forwarder->backpressure;
-    state->is_lifted = state->is_lifted && has_backlog(connection);
+    state->is_lifted =
+        state->is_lifted && has_backlog(connection) &&
+        (!work_budget_paces(connection) || connection->home->overflow.sender_id == connection->id);
     const bool is_pausable = may_pause(connection);
     const bool is_held = (is_pausable || state->holds_request) && is_behind(connection);
     LIST_FOR_EACH(link, &connection->forwarder->inlets) {

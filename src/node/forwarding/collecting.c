@@ -35,8 +35,8 @@ static bool is_long(const struct connection *connection) {
                : (command->rules & RULES_LONG_REPLY) != 0;
 }
 
-/* Whether the reply to such a request is under the budget. That of an ordinary read, such as GET,
- * is only while the node's forwarded data exceeds the budget and the free memory. */
+/* Whether the reply to such a request is under the budget. An ordinary read, such as GET, needs
+ * a share only while the node's forwarded data exceeds the budget and the free memory. */
 static bool needs_share(const struct connection *connection) {
     const struct node *node = connection->home->node;
     return connection->forwarder->attempt.share != nullptr || is_long(connection) ||
@@ -171,10 +171,12 @@ void collecting_yield(struct connection *connection) {
     }
 }
 
-/* Leaves the turn to a discarded request, because a slow one could otherwise never complete. */
+/* Leaves the turn to a discarded long request, because a slow one could otherwise never
+ * complete. */
 void collecting_sweep(struct connection *connection) {
+    const struct attempt *attempt = &connection->forwarder->attempt;
     if (connection_state(connection) == CONNECTION_REMOTE_WAITING &&
-        connection->forwarder->attempt.discarded_bytes == 0 &&
+        (attempt->discarded_bytes == 0 || !attempt->is_long) &&
         connection->remote.arriving_bytes == 0) {
         collecting_yield(connection);
     }

@@ -36,6 +36,7 @@ static uint32_t measure_stretch(struct connection *connection) {
         const struct request *request = window_request(connection, next + count);
         if (request == NULL || !admission_lets_leave(connection->home, connection, request) ||
             request->command->command->channels != CHANNELS_FIRST) {
+            window_adapt(connection, &(struct window_result){.sent = count, .answered = count});
             return count;
         }
     }

@@ -98,9 +98,11 @@ bool window_needs_budget(const struct inlet *inlet, uint32_t count) {
 }
 
 /* Returns the part of the work budget that one window may use for its replies. */
-static size_t work_budget_part(const struct worker *worker) {
+static size_t work_budget_part(const struct connection *connection) {
+    const struct worker *worker = connection->home;
+    const size_t own_count = connection->forwarder->has_window_budget ? 0 : 1;
     const struct node *node = worker->node;
-    const size_t count = ((size_t)worker->forwarding->budgets_count + 1) * node->worker_count;
+    const size_t count = (worker->forwarding->budgets_count + own_count) * node->worker_count;
     const size_t bytes =
         work_budget_is_tight(node) ? 0 : work_budget_bytes(node) / WORK_BUDGET_DIVISOR / count;
     return LARGER(bytes, WORK_BUDGET_FREE_BYTES);
@@ -128,7 +130,7 @@ size_t window_reply_bytes(const struct connection *connection) {
     const struct client_output_limit *limit =
         &node->options->client_output_buffer_limit[connection_class(connection)];
     size_t bytes = within(WINDOW_REPLY_BYTES, worker_bytes_max(node), 1);
-    bytes = within(bytes, work_budget_part(connection->home), 1);
+    bytes = within(bytes, work_budget_part(connection), 1);
     bytes = within(bytes, (uint64_t)limit->hard_bytes, OUTPUT_LIMIT_DIVISOR);
     return within(bytes, (uint64_t)limit->soft_bytes, OUTPUT_LIMIT_DIVISOR);
 }

@@ -1,5 +1,6 @@
 #include "node/transactions/scatter.h"
 
+#include "base/compare.h"
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/commands/note.h"
@@ -332,7 +333,8 @@ static uint32_t fill_legs(struct connection *connection) {
     const struct map *map = connection->home->forwarding->map;
     const bool is_full =
         kept_bytes(scatter) != 0 && kept_bytes(scatter) > window_reply_bytes(connection);
-    uint32_t size = is_full ? WINDOW_REQUESTS_MIN : connection->forwarder->window_size;
+    uint32_t size = SMALLER(connection->forwarder->window_size,
+                            is_full ? WINDOW_REQUESTS_MIN : WINDOW_REQUESTS_MAX);
     uint32_t count = 0;
     const uint32_t end = scatter->goes_singly ? scatter->first_open + 1 : scatter->shares_count;
     for (uint32_t i = scatter->first_open; i < end; i++) {
@@ -345,7 +347,7 @@ static uint32_t fill_legs(struct connection *connection) {
             leg->route = scatter->asks && map->slots[share->slot].migrating_to != MAP_NOBODY
                              ? (struct read_route){link_of(connection, share), TUNNEL_ASKING}
                              : replica_reads_route(connection, shard, scatter->suits_replicas);
-            size = leg->route.link->mux.has_budgets ? size : WINDOW_REQUESTS_MIN;
+            size = leg->route.link->mux.has_budgets ? size : SMALLER(size, WINDOW_REQUESTS_MIN);
         }
         if (share->request - scatter->round_first >= size) {
             break;

@@ -123,11 +123,11 @@ bool overflow_take_input(struct worker *worker, struct connection *connection) {
     if (!is_full && (connection->input.length < OVERFLOW_CLIENT_BYTES_MIN ||
                      worker->overflow.sender_id == connection->id ||
                      (!is_paced && excess_of(worker->node) < half))) {
-        if (is_paced) {
-            transit_declare_any(connection, bytes_max); /* The budget must not cause evictions. */
-        }
         if (connection_buffer_input(connection, bytes_max, false)) {
             connection_resume_reading(connection);
+        }
+        if (is_paced) {
+            transit_declare_input(connection); /* The work budget must not cause evictions. */
         }
         return false;
     }
@@ -156,7 +156,7 @@ static void review_sender(struct worker *worker) {
         if (connection->id == worker->overflow.sender_id &&
             (connection->is_away ||
              (connection_output_bytes(connection) >= WORK_BUDGET_FREE_BYTES &&
-              (overflow_applies_to(connection) || !has_stalled(connection))))) {
+              !has_stalled(connection)))) {
             return;
         }
     }

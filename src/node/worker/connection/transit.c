@@ -1,5 +1,6 @@
 #include "node/worker/connection/transit.h"
 
+#include "base/memory.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/connection/work_budget.h"
 
@@ -55,6 +56,20 @@ void transit_declare(struct connection *connection, size_t more_bytes) {
     }
 }
 
+static void set_input_bound(struct connection *connection, uint64_t bound) {
+    if (bound != connection->remote.input_bound) {
+        atomic_fetch_add(&connection->home->node->counters.transit_bound,
+                         bound - connection->remote.input_bound);
+        connection->remote.input_bound = bound;
+    }
+}
+
+void transit_declare_input(struct connection *connection) {
+    const size_t bytes = connection->input.capacity;
+    set_input_bound(connection,
+                    bytes < TRANSIT_BYTES_MIN ? 0 : memory_block_bytes(connection->input.bytes));
+}
+
 bool transit_covers_clients(const struct node *node) {
     return node->store_options->maxmemory != 0 &&
            (node->store_options->value_compression || node_hidden_bytes(node) > 0);
@@ -65,6 +80,9 @@ bool transit_covers_replies(const struct connection *connection) {
 }
 
 void transit_review(struct connection *connection) {
+    if (connection->remote.input_bound != 0) {
+        transit_declare_input(connection);
+    }
     if (connection->remote.transit_bound != 0) {
         set_bound(connection, buffered_bytes(connection) + argument_bytes(connection));
     }
@@ -72,6 +90,7 @@ void transit_review(struct connection *connection) {
 
 void transit_forget(struct connection *connection) {
     set_bound(connection, 0);
+    set_input_bound(connection, 0);
 }
 
 void transit_add(struct node *node, size_t bytes) {

@@ -26,6 +26,9 @@
 void transit_declare(struct connection *connection, size_t more_bytes);
 /* The same for any connection. */
 void transit_declare_any(struct connection *connection, size_t more_bytes);
+/* Declares the input buffer of any connection, which has just grown. Its other buffers still
+ * count. */
+void transit_declare_input(struct connection *connection);
 /* Whether the large replies of all clients are transit memory, because of value compression. */
 bool transit_covers_clients(const struct node *node);
 /* Whether the connection's large replies are transit memory. */

@@ -31,7 +31,7 @@ constexpr size_t WORK_BUDGET_REPLY_BYTES_MIN = (size_t)4 * 1024;
 
 void work_budget_init(struct work_budget *budget);
 
-/* Returns the budget plus the free memory below maxmemory, or SIZE_MAX without that. Any thread. */
+/* Returns the budget plus the free memory below maxmemory, or SIZE_MAX if maxmemory is 0. */
 size_t work_budget_bytes(const struct node *node);
 /* Returns an upper bound on the memory that is under the budget, for transit.h. Any thread. */
 uint64_t work_budget_bound(const struct node *node);

@@ -90,6 +90,7 @@ struct remote_client {
     size_t arriving_bytes;  /* taken from links, and not yet a whole reply or request */
     size_t operation_bytes; /* replies and large requests that the operation keeps */
     uint64_t transit_bound; /* belongs to node/worker/connection/transit.h */
+    uint64_t input_bound;   /* likewise */
 
     /* Set by the home worker when it closes the connection because the node's lease has expired. */
     bool has_lost_lease;
