@@ -33,7 +33,7 @@ struct backpressure {
     struct list link; /* in forwarding.behind, while the client is held back */
     struct connection *connection;
     bool has_large_replies; /* the latest ones were not small */
-    bool is_lifted;         /* the client keeps sending; holds until it has caught up */
+    bool is_lifted;         /* the client keeps sending; until it catches up or its turn ends */
     bool holds_request;     /* the connection is in forwarding.throttled */
 };
 

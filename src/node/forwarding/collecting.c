@@ -171,12 +171,10 @@ void collecting_yield(struct connection *connection) {
     }
 }
 
-/* Leaves the turn to a discarded long request, because a slow one could otherwise never
- * complete. */
+/* Leaves the turn to a discarded request, because a slow one could otherwise never complete. */
 void collecting_sweep(struct connection *connection) {
-    const struct attempt *attempt = &connection->forwarder->attempt;
     if (connection_state(connection) == CONNECTION_REMOTE_WAITING &&
-        (attempt->discarded_bytes == 0 || !attempt->is_long) &&
+        connection->forwarder->attempt.discarded_bytes == 0 &&
         connection->remote.arriving_bytes == 0) {
         collecting_yield(connection);
     }

@@ -136,7 +136,7 @@ bool overflow_take_input(struct worker *worker, struct connection *connection) {
     }
     /* The client waits for the server, so it has not stalled. */
     connection->last_active_ms = worker->steady_ms;
-    if (worker->overflow.sender_id == 0) {
+    if (worker->overflow.sender_id == 0 && !transport_peer_has_left(&connection->transport)) {
         worker->overflow.sender_id = connection->id;
     }
     return is_full && worker->overflow.sender_id == connection->id;

@@ -26,7 +26,7 @@
 void transit_declare(struct connection *connection, size_t more_bytes);
 /* The same for any connection. */
 void transit_declare_any(struct connection *connection, size_t more_bytes);
-/* Declares the input buffer of any connection, which has just grown. Its other buffers still
+/* Declares the input buffer of any connection, at its present size. Its other buffers still
  * count. */
 void transit_declare_input(struct connection *connection);
 /* Whether the large replies of all clients are transit memory, because of value compression. */
@@ -43,7 +43,7 @@ void transit_forget(struct connection *connection);
 void transit_add(struct node *node, size_t bytes);
 void transit_remove(struct node *node, size_t bytes);
 
-/* Returns the sum of the declared bytes, without their copies. Any thread. */
+/* Estimates the size of the data in transit, without its copies. Any thread. */
 uint64_t transit_declared_bytes(const struct node *node);
 /* Returns the sum of all bounds, or UINT64_MAX while a worker has undeclared memory. Any thread. */
 uint64_t transit_bound(const struct node *node);
