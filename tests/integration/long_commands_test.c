@@ -364,7 +364,7 @@ START_TEST(unread_replies_stay_within_the_bound) {
         for (int i = 0; i < count; i++) {
             client_send(crowd[i], reads[round]);
         }
-        server_sleep_ms(500);
+        server_sleep_ms(500); /* pacing */
         read_up_to_ping(crowd, count, rows);
     }
     expect_within_bound(&scene, limits, 0);

@@ -56,11 +56,9 @@ struct attempt {
 struct forwarder {
     struct list inlets;
     uint32_t inlets_opened;
-    uint32_t window_size;            /* in requests: window.h */
-    bool has_window_share;           /* the client is sending a long pipeline */
-    bool is_window_full;             /* that pipeline probably continues after the current window */
-    bool had_small_window;           /* its last window was answered in full, with few bytes */
-    bool has_window_budget;          /* its current window has a reply budget */
+    uint32_t window_size; /* in requests: window.h */
+    bool is_window_full;  /* that pipeline probably continues after the current window */
+    struct window_client window;
     struct inlet *blocked_at;        /* the next request waits there, as BLPOP does; or NULL */
     bool is_unblocked;               /* CLIENT UNBLOCK has asked for the end of that wait */
     int64_t due_ms;                  /* monotonic: the end of a pause */

@@ -192,7 +192,7 @@ void forwarding_depart(struct worker *worker) {
     while (!list_is_empty(&forwarding->departing)) {
         struct connection *connection =
             connection_dequeue(&forwarding->departing, CONNECTION_DEPARTING, CONNECTION_SENDING);
-        worker_set_undeclared_transit(worker, connection->remote.transit_bound != 0);
+        worker_set_undeclared_transit(worker, connection->remote.transit.bound != 0);
         forwarder_depart(connection);
         worker_set_undeclared_transit(worker, false);
         ASSERT(connection->closes || connection_state_has_queue(connection_state(connection)));

@@ -12,6 +12,7 @@
 
 #include "core/commands/keyspace/carriage.h"
 #include "core/forwarding/flight.h"
+#include "node/forwarding/window.h"
 #include "node/worker/admission/admission.h"
 
 struct destination;
@@ -54,8 +55,7 @@ struct forwarding {
     /* Long pipelines: window.h. */
     size_t window_bytes;      /* the sum of request_list.extension_bytes */
     uint32_t window_requests; /* parsed in this tick */
-    uint32_t window_shares;   /* clients with has_window_share */
-    uint32_t budgets_count;   /* clients with has_window_budget */
+    struct window_counts window_counts;
 
     /* Clients that read their replies too slowly: backpressure.h. */
     struct list behind;    /* of struct backpressure */

@@ -2,6 +2,7 @@
 
 #include "base/compare.h"
 #include "node/forwarding/forwarder.h"
+#include "node/forwarding/inlet.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/connection_output.h"
 #include "node/worker/connection/work_budget.h"
@@ -57,7 +58,7 @@ static bool is_full(const struct connection *connection, uint32_t index) {
     const uint64_t count = index - connection->requests->next;
     return count >= connection->forwarder->window_size ||
            (index == connection->requests->count && count >= WINDOW_REQUESTS_MIN &&
-            (count + REQUESTS_MAX) * connection->home->forwarding->window_shares >
+            (count + REQUESTS_MAX) * connection->home->forwarding->window_counts.shares >
                 WINDOW_WORKER_REQUESTS);
 }
 
@@ -71,9 +72,9 @@ struct request *window_request(struct connection *connection, uint32_t index) {
     if (forwarder->is_window_full || (index == list->count && !extend(connection))) {
         return NULL;
     }
-    if (count == WINDOW_REQUESTS_MIN && !forwarder->has_window_share) {
-        forwarder->has_window_share = true;
-        connection->home->forwarding->window_shares++;
+    if (count == WINDOW_REQUESTS_MIN && !forwarder->window.has_share) {
+        forwarder->window.has_share = true;
+        connection->home->forwarding->window_counts.shares++;
     }
     struct request *request = &list->items[index];
     if (!request->is_known) {
@@ -83,9 +84,9 @@ struct request *window_request(struct connection *connection, uint32_t index) {
 }
 
 void window_release(struct connection *connection) {
-    if (UNLIKELY(connection->forwarder->has_window_share)) {
-        connection->forwarder->has_window_share = false;
-        connection->home->forwarding->window_shares--;
+    if (UNLIKELY(connection->forwarder->window.has_share)) {
+        connection->forwarder->window.has_share = false;
+        connection->home->forwarding->window_counts.shares--;
     }
 }
 
@@ -94,15 +95,16 @@ bool window_needs_budget(const struct inlet *inlet, uint32_t count) {
     const struct node *node = connection->home->node;
     return count > WINDOW_REQUESTS_MIN ||
            (count > 1 && node->store_options->maxmemory != 0 && inlet->to->mux.has_budgets &&
-            (!connection->forwarder->had_small_window || work_budget_is_tight(node)));
+            (!connection->forwarder->window.was_small || work_budget_is_tight(node)));
 }
 
 /* Returns the part of the work budget that one window may use for its replies. */
 static size_t work_budget_part(const struct connection *connection) {
     const struct worker *worker = connection->home;
-    const size_t own_count = connection->forwarder->has_window_budget ? 0 : 1;
+    const size_t own_count = connection->forwarder->window.has_budget ? 0 : 1;
     const struct node *node = worker->node;
-    const size_t count = (worker->forwarding->budgets_count + own_count) * node->worker_count;
+    const size_t count =
+        (worker->forwarding->window_counts.budgets + own_count) * node->worker_count;
     const size_t bytes =
         work_budget_is_tight(node) ? 0 : work_budget_bytes(node) / WORK_BUDGET_DIVISOR / count;
     return LARGER(bytes, WORK_BUDGET_FREE_BYTES);
@@ -110,9 +112,9 @@ static size_t work_budget_part(const struct connection *connection) {
 
 static void set_has_budget(struct connection *connection, bool has_budget) {
     struct forwarder *forwarder = connection->forwarder;
-    connection->home->forwarding->budgets_count +=
-        (uint32_t)(has_budget - forwarder->has_window_budget);
-    forwarder->has_window_budget = has_budget;
+    connection->home->forwarding->window_counts.budgets +=
+        (uint32_t)(has_budget - forwarder->window.has_budget);
+    forwarder->window.has_budget = has_budget;
 }
 
 size_t window_take_budget(struct connection *connection) {
@@ -139,7 +141,7 @@ void window_adapt(struct connection *connection, const struct window_result *res
     uint32_t *size = &connection->forwarder->window_size;
     set_has_budget(connection, false);
     if (result->sent > 1) {
-        connection->forwarder->had_small_window =
+        connection->forwarder->window.was_small =
             result->answered == result->sent && result->reply_bytes < WORK_BUDGET_FREE_BYTES;
     }
     if (UNLIKELY(*size < WINDOW_REQUESTS_MAX || result->sent >= WINDOW_REQUESTS_MIN ||

@@ -20,7 +20,7 @@
 #define TARN_FORWARDING_WINDOW_H
 
 #include "core/forwarding/window_size.h"
-#include "node/forwarding/inlet.h"
+#include "node/worker/state/connection.h"
 
 /* The requests of one window, on the wire and in parsed form. */
 #define WINDOW_BYTES ((size_t)512 * 1024)
@@ -30,6 +30,21 @@
 #define WINDOW_REPLY_BYTES ((size_t)512 * 1024)
 /* The requests that a worker keeps in flight in long windows, and parses for them in one tick. */
 #define WINDOW_WORKER_REQUESTS 4096U
+
+struct inlet;
+
+/* A member of the forwarder. */
+struct window_client {
+    bool has_share;  /* the client is sending a long pipeline */
+    bool has_budget; /* its current window has a reply budget */
+    bool was_small;  /* its last window was answered in full, with few bytes */
+};
+
+/* The clients of a worker that have each of these. */
+struct window_counts {
+    uint32_t shares;
+    uint32_t budgets;
+};
 
 /* Returns the request at this index of the connection's list, with its command looked up, or NULL
  * at the end of the window. The caller counts up from the next request. The connection must be in

@@ -91,7 +91,7 @@ bool overflow_may_exceed_allowance(const struct worker *worker) {
 
 bool overflow_applies_to(const struct connection *connection) {
     return (connection->flags & CONNECTION_NO_EVICT) == 0 && connection->face != FACE_TUNNEL &&
-           (connection->remote.transit_bound == 0 || connection->replies.has_long ||
+           (connection->remote.transit.bound == 0 || connection->replies.has_long ||
             transit_covers_clients(connection->home->node));
 }
 

@@ -36,16 +36,16 @@ static size_t argument_bytes(const struct connection *connection) {
 /* Sets the bound for buffers of this size. */
 static void set_bound(struct connection *connection, size_t bytes) {
     const uint64_t bound = bytes < TRANSIT_BYTES_MIN ? 0 : (uint64_t)bytes * TRANSIT_COPIES_MAX;
-    if (bound != connection->remote.transit_bound) {
+    if (bound != connection->remote.transit.bound) {
         atomic_fetch_add(&connection->home->node->counters.transit_bound,
-                         bound - connection->remote.transit_bound);
-        connection->remote.transit_bound = bound;
+                         bound - connection->remote.transit.bound);
+        connection->remote.transit.bound = bound;
     }
 }
 
 void transit_declare_any(struct connection *connection, size_t more_bytes) {
     const size_t bytes = buffered_bytes(connection) + more_bytes;
-    if (bytes > connection->remote.transit_bound / TRANSIT_COPIES_MAX) {
+    if (bytes > connection->remote.transit.bound / TRANSIT_COPIES_MAX) {
         set_bound(connection, bytes);
     }
 }
@@ -57,10 +57,10 @@ void transit_declare(struct connection *connection, size_t more_bytes) {
 }
 
 static void set_input_bound(struct connection *connection, uint64_t bound) {
-    if (bound != connection->remote.input_bound) {
+    if (bound != connection->remote.transit.input_bound) {
         atomic_fetch_add(&connection->home->node->counters.transit_bound,
-                         bound - connection->remote.input_bound);
-        connection->remote.input_bound = bound;
+                         bound - connection->remote.transit.input_bound);
+        connection->remote.transit.input_bound = bound;
     }
 }
 
@@ -80,10 +80,10 @@ bool transit_covers_replies(const struct connection *connection) {
 }
 
 void transit_review(struct connection *connection) {
-    if (connection->remote.input_bound != 0) {
+    if (connection->remote.transit.input_bound != 0) {
         transit_declare_input(connection);
     }
-    if (connection->remote.transit_bound != 0) {
+    if (connection->remote.transit.bound != 0) {
         set_bound(connection, buffered_bytes(connection) + argument_bytes(connection));
     }
 }

@@ -89,8 +89,10 @@ struct remote_client {
     /* Memory, on both sides. These fields travel with the connection. */
     size_t arriving_bytes;  /* taken from links, and not yet a whole reply or request */
     size_t operation_bytes; /* replies and large requests that the operation keeps */
-    uint64_t transit_bound; /* belongs to node/worker/connection/transit.h */
-    uint64_t input_bound;   /* likewise */
+    struct {
+        uint64_t bound;       /* for all buffers */
+        uint64_t input_bound; /* for the input of a held client */
+    } transit;                /* belongs to node/worker/connection/transit.h */
 
     /* Set by the home worker when it closes the connection because the node's lease has expired. */
     bool has_lost_lease;
