@@ -606,7 +606,9 @@ int main(void) {
                         UNIT_COUNT(layouts));
     tcase_add_loop_test(tcase, clients_that_send_before_they_read_evict_nothing, first,
                         UNIT_COUNT(layouts));
-    tcase_add_test(tcase, a_stalled_pipeline_does_not_block_the_others);
+    if (!server_is_sanitized()) { /* It reads the allocator's statistics. */
+        tcase_add_test(tcase, a_stalled_pipeline_does_not_block_the_others);
+    }
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }
